@@ -15,9 +15,11 @@ const FLOORS = [
   'src/peer',
   'src/storage',
   'src/telemetry',
+  'src/webhook',
   'src/cluster',
   'src/stream',
   'src/group',
+  'src/security',
   'src/rpc',
   'src/wire',
   'src/schema',
@@ -31,7 +33,7 @@ const FLOORS = [
 const NEIGHBOURS = [
   ['src/grpc', 'src/http'],
   ['src/service', 'src/client'],
-  ['src/peer', 'src/storage', 'src/telemetry'],
+  ['src/peer', 'src/storage', 'src/telemetry', 'src/webhook'],
 ];
 
 /** Below this line code decides and never waits; above it code waits and never decides. */
@@ -48,8 +50,13 @@ const OWNERS = {
   snappyjs: 'src/storage',
   msgpackr: 'src/wire',
   '@bufbuild/protobuf': 'src/wire',
+  '@peculiar/asn1-schema': 'src/security',
+  '@peculiar/asn1-x509': 'src/security',
+  jsonwebtoken: 'src/security',
   ajv: 'src/schema',
   re2js: 'src/schema',
+  ws: 'src/http',
+  rapidoc: 'src/http',
   pino: 'src/telemetry',
   'prom-client': 'src/telemetry',
   yaml: 'src/node',

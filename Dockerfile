@@ -19,11 +19,15 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
 FROM node:24-bookworm-slim
-# The last two have glibc give back what was freed: see docs/operating.md, "Memory".
+# An allocator that gives back what was freed: see docs/operating.md, "Memory".
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends libjemalloc2 \
+    && rm -rf /var/lib/apt/lists/* \
+    && ln -s /usr/lib/*-linux-gnu/libjemalloc.so.2 /usr/local/lib/libjemalloc.so
 ENV NODE_ENV=production \
     FLOTILLA_SERVER_DATA_DIR=/data \
-    MALLOC_MMAP_THRESHOLD_=65536 \
-    MALLOC_TRIM_THRESHOLD_=131072
+    LD_PRELOAD=/usr/local/lib/libjemalloc.so \
+    MALLOC_CONF=background_thread:true,narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0
 WORKDIR /opt/flotilla
 COPY --from=packages /build/node_modules node_modules
 COPY --from=build /build/dist dist

@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { LIMITS } from '../src/base/index.js';
 import type { NodeStatus } from '../src/client/index.js';
+import { caCommand } from './cluster-ca.js';
 import { recoverCommand } from './cluster-recover.js';
 import { collect } from './command-word.js';
 import { clientCommand, Settings, withClient, withReader } from './options.js';
@@ -14,7 +15,10 @@ export function clusterCommand(): Command {
     .addCommand(formCommand())
     .addCommand(removeCommand())
     .addCommand(transferCommand())
-    .addCommand(recoverCommand());
+    .addCommand(drainCommand())
+    .addCommand(balanceCommand())
+    .addCommand(recoverCommand())
+    .addCommand(caCommand());
 }
 
 const FORM_HELP = `Nodes that are started with --peer-addr for the first time wait until all of them
@@ -84,6 +88,63 @@ function transferCommand(): Command {
   });
 }
 
+const DRAIN_HELP = `Before maintenance: the member hands over all that it leads, and keeps its replicas,
+so that nothing is copied. It leads nothing until --end. Refused where no other
+member could lead.
+
+Examples:
+  $ flotilla cluster drain 2
+  $ flotilla cluster drain 2 --end`;
+
+function drainCommand(): Command {
+  const command = clientCommand('drain', 'have a member lead nothing', DRAIN_HELP)
+    .argument('<actor>', 'its actor id')
+    .option('--end', 'let it lead again');
+  return command.action(async (text: string) => {
+    const settings = new Settings(command);
+    const actor = actorOf(settings, text);
+    if (settings.flag('end')) {
+      await withClient(settings, (client) => client.endDrain(actor));
+      await printResult(`actor ${actor} may lead again\n`);
+      return;
+    }
+    const led = await withClient(settings, (client) =>
+      withProgress(`handing over what actor ${actor} leads`, () => client.drainMember(actor)),
+    );
+    await printResult(`actor ${actor} is drained\n`);
+    if (led.length > 0) note(`it goes on leading what no other member can: ${led.join(', ')}`);
+  });
+}
+
+const BALANCE_HELP = `Members that join or leave do that by themselves; after many streams were deleted
+it takes this command. It prints what moves; copying goes on after it has ended.
+
+Examples:
+  $ flotilla cluster balance --dry-run
+  $ flotilla cluster balance`;
+
+function balanceCommand(): Command {
+  const command = clientCommand('balance', 'give the members an even share of the streams', BALANCE_HELP)
+    .option('--dry-run', 'only print what would move')
+    .option('--json', 'print an array of objects');
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const moves = await withClient(settings, (client) => client.balanceStreams({ dryRun: settings.flag('dry-run') }));
+    if (settings.flag('json')) return await printResult(moves);
+    const rows = moves.map(({ stream, from, to, formerLeader, leader }) => [
+      stream,
+      from.join() || '-',
+      to.join() || '-',
+      formerLeader === leader ? String(leader) : `${formerLeader} to ${leader}`,
+    ]);
+    await printResult(
+      rows.length === 0
+        ? 'nothing to move: each member has its share\n'
+        : `${alignedLines([['STREAM', 'FROM', 'TO', 'LEADER'], ...rows]).join('\n')}\n`,
+    );
+  });
+}
+
 function actorOf(settings: Settings, text: string): number {
   const actor = Number(text);
   if (/^\d{1,5}$/.test(text) && actor >= 1 && actor <= LIMITS.actorIdMax) return actor;
@@ -110,18 +171,36 @@ function statusCommand(): Command {
 /** The keys are a contract; a node that could not be reached has the role null. */
 function toJson(node: NodeStatus): Record<string, unknown> {
   const { actorId, address, role, term, commitIndex, lastIndex, lag, reachable } = node;
-  return { actorId, address, role: role ?? null, term, commitIndex, lastIndex, lag, reachable };
+  const { streams, ledStreams, leaderlessStreams, drained, away } = node;
+  const ofStreams = { streams, ledStreams, leaderlessStreams };
+  const state = { reachable, drained, away };
+  return { actorId, address, role: role ?? null, term, commitIndex, lastIndex, lag, ...ofStreams, ...state };
 }
 
-const HEADER = ['ACTOR', 'ADDRESS', 'ROLE', 'TERM', 'COMMIT', 'LAST', 'LAG', 'REACHABLE'];
+const HEADER = [
+  'ACTOR',
+  'ADDRESS',
+  'ROLE',
+  'TERM',
+  'COMMIT',
+  'LAST',
+  'LAG',
+  'STREAMS',
+  'LED',
+  'LEADERLESS',
+  'REACHABLE',
+  'STATE',
+];
 
 /** What is not known of a node that could not be reached is a dash. */
 export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string {
   const rows = nodes.map((node) => {
-    const figures = [node.term, node.commitIndex, node.lastIndex, node.lag].map((figure) =>
+    const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;
+    const figures = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams].map((figure) =>
       node.reachable ? String(figure) : '-',
     );
-    return [String(node.actorId), node.address, node.role ?? '-', ...figures, node.reachable ? 'yes' : 'no'];
+    const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';
+    return [String(node.actorId), node.address, node.role ?? '-', ...figures, node.reachable ? 'yes' : 'no', state];
   });
   const [header = '', ...lines] = alignedLines([HEADER, ...rows]);
   const styled = lines.map((line, position) => (colours ? colour(nodes[position], line) : line));

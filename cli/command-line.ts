@@ -23,7 +23,13 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   dump: async () => (await import('./dump.js')).dumpCommand(),
   channel: async () => (await import('./channel.js')).channelCommand(),
   group: async () => (await import('./group.js')).groupCommand(),
+  webhook: async () => (await import('./webhook.js')).webhookCommand(),
   stream: async () => (await import('./stream.js')).streamCommand(),
+  keygen: async () => (await import('./keygen.js')).keygenCommand(),
+  key: async () => (await import('./key.js')).keyCommand(),
+  user: async () => (await import('./user.js')).userCommand(),
+  token: async () => (await import('./token.js')).tokenCommand(),
+  context: async () => (await import('./context.js')).contextCommand(),
   sim: async () => (await import('./sim.js')).simCommand(),
 };
 

@@ -2,12 +2,12 @@ import type { Command } from 'commander';
 import { FlotillaError } from '../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../src/client/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../src/event/index.js';
+import { parsePointInTime } from '../src/wire/index.js';
 import { refuseBoundsOfReads, runMember } from './consume-group.js';
 import { type EventStyle, printerFor } from './event-printer.js';
 import { addFilterOptions, filterOf, refuseFilter } from './filter-options.js';
 import { clientCommand, Settings, withReader } from './options.js';
 import { EXIT, Output, warn } from './output.js';
-import { parsePointInTime } from './point-in-time.js';
 import { onInterrupt } from './stop-requests.js';
 
 const HELP = `Examples:
@@ -46,6 +46,7 @@ export function consumeCommand(): Command {
     .option('--from-now', 'with -t: only what comes from now on')
     .option('-l, --limit <number>', 'end after so many events (0: no limit)')
     .option('-t, --tail', 'go on with new events')
+    .option('--non-durable', 'with -t: also events that are not stored, as they come; they have no id')
     .option('--json', 'print each event as JSON on a line')
     .option('-g, --group <name>', 'share the events with the other members of this group, and acknowledge them');
   return command.action(async () => {
@@ -64,7 +65,7 @@ export function consumeCommand(): Command {
 
 /** What `flotilla consume` was asked for. */
 export interface ConsumeJob
-  extends Omit<ReadOptions, 'consistency' | 'onStarted' | 'onCaughtUp' | 'onReconnect' | 'signal'>,
+  extends Omit<ReadOptions, 'consistency' | 'onStarted' | 'onCaughtUp' | 'onDropped' | 'onReconnect' | 'signal'>,
     EventStyle {
   readonly tail: boolean;
 }
@@ -87,6 +88,7 @@ async function jobOf(settings: Settings): Promise<ConsumeJob> {
     last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
     tail: settings.flag('tail'),
     fromNow: settings.flag('from-now'),
+    nonDurable: settings.flag('non-durable'),
     json: settings.flag('json'),
     verbose: settings.flag('verbose'),
   };
@@ -96,7 +98,8 @@ async function jobOf(settings: Settings): Promise<ConsumeJob> {
 
 /** A node refuses these too; here they are a wrong command line. */
 function refuseContradictions(settings: Settings, job: ConsumeJob): void {
-  const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail, fromNow = false } = job;
+  const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail } = job;
+  const { fromNow = false, nonDurable = false } = job;
   const given = (value: unknown): boolean => value !== undefined;
   const contradictions: readonly (readonly [holds: boolean, option: string, why: string])[] = [
     [given(startAfter) && given(startAt), 'start-at', 'give either --start-after or --start-at'],
@@ -107,6 +110,7 @@ function refuseContradictions(settings: Settings, job: ConsumeJob): void {
     [tail && backwards, 'backwards', 'a tail goes forward; leave out one of the two'],
     [backwards && last > 0, 'last', '--backwards goes with --limit instead'],
     [fromNow && !tail, 'from-now', 'it goes with --tail'],
+    [nonDurable && !tail, 'non-durable', 'it goes with --tail'],
     [fromNow && last > 0, 'last', 'nothing comes before --from-now; leave out one of the two'],
   ];
   for (const [holds, option, why] of contradictions) if (holds) settings.refuse(option, why);
@@ -139,9 +143,10 @@ export async function runConsume(client: FlotillaClient, job: ConsumeJob, output
   return interrupted ? interruptedCode : EXIT.success;
 }
 
-function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onReconnect'> {
+function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' | 'onReconnect'> {
   let told = false;
   return {
+    onDropped: (count) => warn(`${count} events that are not stored were dropped: the output is too slow`),
     onStarted: ({ confirmed }) => {
       if (!confirmed && !job.tail)
         warn('the end of the stream could not be confirmed with a majority: newer events may be missing');

@@ -1,6 +1,6 @@
 import type { GroupStart } from '../src/client/index.js';
 import { parseEventId } from '../src/event/index.js';
-import { parsePointInTime } from './point-in-time.js';
+import { parsePointInTime } from '../src/wire/index.js';
 
 /** An id has a dot, or more digits than a time. */
 const LIKE_AN_ID = /^(?=.*\.|\d{21})[\d.]+$/;

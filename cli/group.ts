@@ -1,11 +1,11 @@
 import { Command } from 'commander';
-import { DURATION_UNITS, LIMITS, parseQuantity } from '../src/base/index.js';
+import { LIMITS } from '../src/base/index.js';
 import type { FlotillaClient, GroupInfo, GroupOptions } from '../src/client/index.js';
 import { checkGroupName } from '../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from './filter-options.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
-import { clientCommand, Settings, withClient, withReader } from './options.js';
+import { clientCommand, durationOf, Settings, withClient, withReader } from './options.js';
 import { printResult, tableOf } from './output.js';
 
 /** `flotilla group …`: consumer groups, whose members share the events of a stream. */
@@ -209,13 +209,7 @@ function checkName(settings: Settings, name: string): void {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
 }
 
-function orderOf(text: string): NonNullable<GroupOptions['order']> {
+export function orderOf(text: string): NonNullable<GroupOptions['order']> {
   if (text === 'namespace' || text === 'all' || text === 'none') return text;
   throw new Error(`${JSON.stringify(text)} is not namespace, all or none`);
-}
-
-function durationOf(text: string): number {
-  const value = parseQuantity(text, DURATION_UNITS);
-  if (value !== undefined && value >= 1) return value;
-  throw new Error(`${JSON.stringify(text)} is not a duration with its unit, such as 30s`);
 }

@@ -46,7 +46,7 @@ export function importCommand(): Command {
       keepParents: settings.flag('keep-parents'),
     };
     // Like produce it stays with the node that it was pointed at.
-    const client = await openClient(settings, { followLeader: false, maxEventBytes: LIMITS.eventDataBytesMax });
+    const client = await openClient(settings, { followLeader: false });
     const target = settings.flag('dry-run') ? undefined : client;
     process.exitCode = await withProgress('importing', (say) => new ImportRun(target, job, say).run());
     await client.close();

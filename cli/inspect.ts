@@ -41,7 +41,7 @@ function clusterText(clusterId: string | undefined): string {
   return clusterId === undefined ? 'in no cluster yet' : `cluster ${clusterId}`;
 }
 
-function groupText({ group, incarnation, hardState, marker, membership, segments }: InspectedGroup): string {
+function groupText({ group, stream, incarnation, hardState, marker, membership, segments }: InspectedGroup): string {
   const state = typeof hardState === 'string' ? hardState : `term ${hardState.term}, vote ${hardState.vote ?? 'none'}`;
   const mark =
     typeof marker === 'string'
@@ -56,7 +56,7 @@ function groupText({ group, incarnation, hardState, marker, membership, segments
           .join(', ');
   const rows = [['SEGMENT', 'STATE', 'RECORDS', 'COUNTERS', 'TERMS', 'SIZE', 'CHECKPOINT'], ...segments.map(rowOf)];
   return `
-  group ${group}, incarnation ${incarnation ?? 'unknown'}
+  group ${group}${stream === undefined ? '' : `, stream ${stream}`}, incarnation ${incarnation ?? 'unknown'}
     hard state  ${state}
     marker      ${mark}
     members     ${members}

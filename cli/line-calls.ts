@@ -58,7 +58,7 @@ export class LineCalls<Answer> {
       const refused = lines[position];
       if (refused === undefined) throw error;
       await this.send(lines.slice(0, position));
-      const message = error.message.replace(POSITION, `line ${refused.lineNumber}`);
+      const message = error.message.replace(POSITION, `line ${refused.lineNumber}`).replace(ALL_OR_NOTHING, '');
       throw new FlotillaError(error.code, message, { cause: error });
     }
     this.underWay = [];
@@ -78,3 +78,6 @@ export class LineCalls<Answer> {
 
 /** How a refusal names an event of a call. */
 const POSITION = /^events\[(\d+)\]/;
+
+/** What it says of the call, of which a part goes in here all the same. */
+const ALL_OR_NOTHING = /; nothing was appended$/;

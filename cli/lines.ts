@@ -1,4 +1,4 @@
-import { createReadStream, fstatSync, open, statSync } from 'node:fs';
+import { createReadStream, fstatSync, open } from 'node:fs';
 import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
@@ -19,8 +19,14 @@ const READ_AHEAD_BYTES = 1024 * 1024;
  */
 export async function openInput(file?: string): Promise<Readable> {
   if (file === undefined) return standardInput();
-  const isFifo = statSync(file, { throwIfNoEntry: false })?.isFIFO() === true;
-  return isFifo ? new Socket({ fd: await promisify(open)(file, 'r'), writable: false }) : createReadStream(file);
+  let fd: number;
+  try {
+    // At once: a stream that opens it tells of a failure when it likes, and nobody may listen yet.
+    fd = await promisify(open)(file, 'r');
+  } catch (error) {
+    throw new Error(`the input can't be read: ${messageOf(error)}`, { cause: error });
+  }
+  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
 /** Node gives an empty stream for what it does not know, such as a directory: read as a file, it says what it is. */

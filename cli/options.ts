@@ -1,8 +1,11 @@
+import { readFileSync } from 'node:fs';
 import { Command, Option } from 'commander';
-import { ERRORS, FlotillaError, LIMITS, messageOf } from '../src/base/index.js';
+import { DURATION_UNITS, ERRORS, FlotillaError, LIMITS, messageOf, parseQuantity } from '../src/base/index.js';
 import type { ClientOptions, FlotillaClient } from '../src/client/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../src/event/index.js';
+import type { Context, ContextOption } from '../src/node/config/index.js';
 import type { StoppedNodeAddress } from '../src/offline/index.js';
+import { contextOf } from './context-file.js';
 import { EXIT } from './output.js';
 import { endWithNpm } from './stop-requests.js';
 
@@ -14,6 +17,11 @@ export const COMMON_OPTIONS: readonly Option[] = [
   ),
   new Option('-p, --port <port>', 'port of hosts that name none (default: 3000)'),
   new Option('--stream <name>', 'stream (default: default)'),
+  new Option('--api-key <key>', 'who calls, where the cluster has a key'),
+  new Option('--token <token>', 'the same, with a token (flotilla token create)'),
+  new Option('--ca <file>', "certificate of the authority that vouches for the nodes (default: the system's)"),
+  new Option('--cluster-key <file>', "the cluster's own key, in place of both: everything is allowed"),
+  new Option('--context <name>', 'a cluster by the name that you gave it (flotilla context --help)'),
   new Option('-v, --verbose', 'say more'),
 ].map((option) => option.helpGroup('Connection:'));
 
@@ -31,14 +39,44 @@ export function environmentCommand(name: string, description: string, help: stri
 
 /** A command that talks to a cluster. */
 export function clientCommand(name: string, description: string, help: string): Command {
-  const command = environmentCommand(name, description, help).hook('preAction', endWithNpm);
+  const command = environmentCommand(name, description, help)
+    .hook('preAction', endWithNpm)
+    .hook('preAction', (_, called) => useContext(called));
   for (const option of COMMON_OPTIONS) command.addOption(option);
   return command;
 }
 
+const CREDENTIALS = ['api-key', 'token', 'cluster-key'] as const;
+
+/** A context gives an option unless one of these is given: its port is that of its hosts, and not of others. */
+const OVERRIDING: Readonly<Record<ContextOption, readonly string[]>> = {
+  host: ['host', 'port'],
+  port: ['host', 'port'],
+  stream: ['stream'],
+  'api-key': CREDENTIALS,
+  token: CREDENTIALS,
+  'cluster-key': CREDENTIALS,
+  ca: ['ca', 'cluster-key'],
+};
+
+/** How commander marks what the command line did not say. */
+const FROM_CONTEXT = 'config';
+
+async function useContext(command: Command): Promise<void> {
+  const settings = new Settings(command);
+  let context: Context;
+  try {
+    context = await contextOf(settings.text('context'));
+  } catch (error) {
+    return settings.refuse('context', messageOf(error));
+  }
+  const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
+  for (const [option, value] of said) settings.fromContext(option, value);
+}
+
 /**
- * The values of a command's options: a flag beats the environment. What can't be is told with the option's name; exit
- * 2.
+ * The values of a command's options: a flag beats the environment beats the user's context. What can't be is told with
+ * the option's name; exit 2.
  */
 export class Settings {
   private readonly command: Command;
@@ -49,7 +87,12 @@ export class Settings {
 
   text(name: string): string | undefined {
     const value = this.flagValue(name);
-    return typeof value === 'string' ? value : this.variable(name);
+    return typeof value === 'string' ? value : (this.variable(name) ?? this.contextValue(name));
+  }
+
+  /** What holds where neither a flag nor a variable says anything. */
+  fromContext(name: string, value: string): void {
+    this.command.setOptionValueWithSource(this.option(name).attributeName(), value, FROM_CONTEXT);
   }
 
   list(name: string): readonly string[] | undefined {
@@ -79,7 +122,7 @@ export class Settings {
   }
 
   isGiven(name: string): boolean {
-    return this.isFlagGiven(name) || this.variable(name) !== undefined;
+    return this.isFlagGiven(name) || (this.variable(name) ?? this.contextValue(name)) !== undefined;
   }
 
   /** An option's value as `read` makes it of its text; what that throws becomes a wrong command line. */
@@ -114,9 +157,8 @@ export class Settings {
 
   /** The command line is wrong: tells which option, and ends with exit code 2. */
   refuse(name: string, why: string): never {
-    const source =
-      this.isFlagGiven(name) || !this.isGiven(name) ? `option '${this.option(name).flags}'` : variableName(name);
-    return this.fail(`${source}: ${why}`);
+    const isOfVariable = !this.isFlagGiven(name) && this.variable(name) !== undefined;
+    return this.fail(`${isOfVariable ? variableName(name) : `option '${this.option(name).flags}'`}: ${why}`);
   }
 
   /** An option that has to be given is not. `why` may go on behind "is missing". */
@@ -134,7 +176,15 @@ export class Settings {
   }
 
   private flagValue(name: string): unknown {
-    return this.command.getOptionValue(this.option(name).attributeName());
+    const attribute = this.option(name).attributeName();
+    const isFlag = this.command.getOptionValueSource(attribute) !== FROM_CONTEXT;
+    return isFlag ? this.command.getOptionValue(attribute) : undefined;
+  }
+
+  private contextValue(name: string): string | undefined {
+    const attribute = this.option(name).attributeName();
+    const isOfContext = this.command.getOptionValueSource(attribute) === FROM_CONTEXT;
+    return isOfContext ? String(this.command.getOptionValue(attribute)) : undefined;
   }
 
   private option(name: string): Option {
@@ -142,6 +192,13 @@ export class Settings {
     if (option === undefined) throw new Error(`the command has no option --${name}`);
     return option;
   }
+}
+
+/** Milliseconds. */
+export function durationOf(text: string): number {
+  const value = parseQuantity(text, DURATION_UNITS);
+  if (value !== undefined && value >= 1) return value;
+  throw new Error(`${JSON.stringify(text)} is not a duration with its unit, such as 30s`);
 }
 
 function variableName(name: string): string {
@@ -157,12 +214,33 @@ export async function openClient(settings: Settings, options: ClientOptions = {}
   const { FlotillaClient, parseHost } = await import('../src/client/index.js');
   const port = settings.integer('port', 1, 65535) ?? 3000;
   const stream = streamOf(settings);
+  const security = await securityOf(settings);
   const hosts = settings.parsed('host', (text) => text.split(',').map((part) => parseHost(part, port)));
   // All that it can still refuse is the list of hosts.
   return settings.checked(
     'host',
-    () => new FlotillaClient({ hosts: hosts ?? `localhost:${port}`, stream, ...options }),
+    () => new FlotillaClient({ hosts: hosts ?? `localhost:${port}`, stream, ...security, ...options }),
   );
+}
+
+/** How the client gets into a cluster that has a key: as its holder, or with an API key or a token. */
+async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' | 'apiKey' | 'token' | 'identity'>> {
+  const ca = settings.parsed('ca', (path) => readFileSync(path, 'utf8'));
+  const apiKey = settings.text('api-key');
+  const token = settings.text('token');
+  if (!settings.isGiven('cluster-key')) return { ca, apiKey, token };
+  const authority = await authorityOf(settings);
+  // An API key or a token says who calls, also where the cluster's key says how to get there.
+  const identity = (apiKey ?? token) === undefined ? authority.identify('flotilla', []) : undefined;
+  return { ca: ca ?? authority.certificate, apiKey, token, identity };
+}
+
+/** The authority that the file of --cluster-key makes. */
+export async function authorityOf(settings: Settings) {
+  const { CertificateAuthority, ClusterKey } = await import('../src/security/index.js');
+  const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readFileSync(path, 'utf8')));
+  if (key === undefined) return settings.missing('cluster-key', ': name the file that the nodes have');
+  return new CertificateAuthority(key.authorityKey);
 }
 
 /** Closes the client, whatever becomes of `run`. */

@@ -29,6 +29,7 @@ export function produceCommand(): Command {
     .option('-d, --data <text>', 'data of an event; repeatable; without it one event without data', collect)
     .option('--if-none <glob>', 'append only if no event is in these namespaces; repeatable: in none of them', collect)
     .option('--after <id>', 'with --if-none: only events behind this one count')
+    .option('--non-durable', 'not stored: only for those who are listening now, as consume -t --non-durable does')
     .option('-P, --parent <id>', 'id of the event that caused these (25 digits, or COUNTER.ACTOR)')
     .option('--stdin', 'one event per line of stdin')
     .option(
@@ -44,7 +45,6 @@ export function produceCommand(): Command {
       // A user at a prompt wants to know soon; a long input may outlive a restart of the whole cluster.
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
       // What a node takes is the node's to say.
-      maxEventBytes: LIMITS.eventDataBytesMax,
     });
     process.exitCode = await new ProduceRun(client, job).run();
   });
@@ -60,6 +60,8 @@ export interface ProduceJob {
   readonly parentId: string | undefined;
   readonly data: readonly string[] | undefined;
   readonly conditions: AppendOptions;
+  /** They are not stored. */
+  readonly nonDurable: boolean;
 }
 
 /** What is to be produced; a wrong command line ends here. */
@@ -78,7 +80,11 @@ function jobOf(settings: Settings): ProduceJob {
   settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
   settings.checkedText('parent', (text) => parseEventId(text, 'parent'));
   const data = source === 'arguments' ? settings.list('data') : undefined;
-  return { source, namespace, parentId, data, conditions: conditionsOf(settings, source) };
+  const conditions = conditionsOf(settings, source);
+  const nonDurable = settings.flag('non-durable');
+  if (nonDurable && conditions.expectNone !== undefined)
+    settings.refuse('if-none', 'it does not go with --non-durable');
+  return { source, namespace, parentId, data, conditions, nonDurable };
 }
 
 function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendOptions {
@@ -97,8 +103,10 @@ class ProduceRun {
   private readonly client: FlotillaClient;
   private readonly job: ProduceJob;
   private readonly output = new Output();
-  private readonly lines: LineCalls<Receipt>;
+  private readonly lines: LineCalls<Receipt | undefined>;
   private acknowledged = 0;
+  /** At which each of the events that are not stored was taken, at least. */
+  private nodes = Number.POSITIVE_INFINITY;
   /** Of what is acknowledged; two stand for any more. */
   private readonly namespaces = new Set<string>();
   private interrupted = false;
@@ -118,7 +126,7 @@ class ProduceRun {
     this.client = client;
     this.job = job;
     this.lines = new LineCalls(
-      (events) => client.append(events),
+      (events) => this.send(events),
       (receipt, events) => this.print(receipt, events),
     );
   }
@@ -141,7 +149,8 @@ class ProduceRun {
       note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
       return EXIT.interrupted;
     }
-    await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}\n`);
+    const taken = this.job.nonDurable && this.acknowledged > 0 ? `; ${this.nodes} nodes took them for listeners` : '';
+    await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}${taken}\n`);
     await this.output.flush();
     await this.client.close();
     return EXIT.success;
@@ -151,7 +160,14 @@ class ProduceRun {
   private async produceArguments(): Promise<void> {
     const { data = [undefined], namespace = '', parentId, conditions } = this.job;
     const events = data.map((text) => ({ namespace, parentId, data: text }));
-    await this.print(await this.client.append(events, conditions), events);
+    await this.print(await this.send(events, conditions), events);
+  }
+
+  /** Undefined where the events are not stored. */
+  private async send(events: readonly EventInput[], conditions?: AppendOptions): Promise<Receipt | undefined> {
+    if (!this.job.nonDurable) return await this.client.append(events, conditions);
+    this.nodes = Math.min(this.nodes, await this.client.publish(events));
+    return undefined;
   }
 
   private async produceLines(): Promise<void> {
@@ -173,11 +189,12 @@ class ProduceRun {
    * A reader of the output sees what is acknowledged at once, and not only when more follows. Where it has gone, as in
    * `produce --stdin | head -1`, everything is appended all the same.
    */
-  private async print(receipt: Receipt, events: readonly EventInput[]): Promise<void> {
-    this.acknowledged += receipt.count;
+  private async print(receipt: Receipt | undefined, events: readonly EventInput[]): Promise<void> {
+    this.acknowledged += events.length;
     for (const { namespace } of events) if (this.namespaces.size < 2) this.namespaces.add(namespace);
+    if (receipt === undefined) return;
     const { length } = receipt.deadLetters;
-    if (length > 0) note(`${length} of them break a schema, and are dead letters: consume -n '/$dead/**'`);
+    if (length > 0) note(`${length} of them are dead letters: consume --json -n '/$dead/**' says why`);
     await this.output.write(`${receipt.ids().join('\n')}\n`);
     await this.output.flush();
   }

@@ -1,7 +1,5 @@
-import { closeSync, openSync, readSync } from 'node:fs';
-import { PerformanceObserver } from 'node:perf_hooks';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { Command, Option } from 'commander';
 import { FlotillaError, LIMITS, messageOf } from '../src/base/index.js';
 import {
@@ -15,6 +13,7 @@ import {
 } from '../src/node/config/index.js';
 import type { Logging, Metrics, RunningNode } from '../src/node/index.js';
 import { collect } from './command-word.js';
+import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall } from './heap.js';
 import { EXIT, tellError } from './output.js';
 import { stopRequest } from './stop-requests.js';
 
@@ -68,9 +67,16 @@ function flagsOf(command: Command): Flags {
 }
 
 async function serve(flags: Flags): Promise<number> {
-  const resolution = await resolveConfig({ flags, env: process.env, readFile: readConfigFile });
+  const resolution = await resolveConfig({
+    flags,
+    env: process.env,
+    readFile: readConfigFile,
+    modeOf: (path) => statSync(path).mode,
+  });
   if ('config' in resolution) {
     keepYoungGenerationSmall();
+    keepHeapBounded();
+    collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../src/node/index.js');
       return startNode(...parts);
@@ -94,33 +100,8 @@ function readConfigFile(path: string): string {
   }
 }
 
-/**
- * V8's young generation is two halves, of up to 16 MiB each by default. It lets buffers pile up in proportion, outside
- * of its heap: what a node holds of batches dies within milliseconds, so that larger halves only cost memory.
- */
-const HALF_BYTES = 4 * 1024 * 1024;
-
-/**
- * Keeps V8's young generation small, as `node --max-semi-space-size=4` does. That flag is read before the first line of
- * a program; how fast the halves grow is read whenever they do, which V8 decides after a collection. Does nothing where
- * the process was started with a size.
- */
-export function keepYoungGenerationSmall(): void {
-  if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
-  let growing = true;
-  const adjust = (): void => {
-    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
-    const mayGrow = young === undefined || young.space_size < 2 * HALF_BYTES;
-    if (mayGrow === growing) return;
-    growing = mayGrow;
-    setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);
-  };
-  new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
-  adjust();
-}
-
 /** What this needs of a node that has started. */
-type StartedNode = Pick<RunningNode, 'stop' | 'stopped'>;
+type StartedNode = Pick<RunningNode, 'stop' | 'stopped' | 'renewCertificates'>;
 
 export type StartNode = (config: ServerConfig, logging: Logging, metrics: Metrics) => Promise<StartedNode>;
 
@@ -150,9 +131,14 @@ export async function runServer(config: ServerConfig, start: StartNode): Promise
     return EXIT.failed;
   }
   endOnDefects(logging);
-  const stopping = stopRequest(reopenOnHangUp(config, logging));
+  let node: StartedNode | undefined;
+  const stopping = stopRequest(renewOnHangUp(config, logging, () => node?.renewCertificates()));
   for (const warning of config.warnings) logging.logger('node').warn({}, warning);
-  const code = await runNode(logging, stopping, start(config, logging, metrics));
+  const starting = start(config, logging, metrics).then((started) => {
+    node = started;
+    return started;
+  });
+  const code = await runNode(logging, stopping, starting);
   metrics.close();
   await logging.flush();
   return code;
@@ -213,15 +199,24 @@ function endOnDefects(logging: Logging): void {
   });
 }
 
-/** logrotate sends SIGHUP for a new file; a closing terminal sends it, too, and then means the node. */
-function reopenOnHangUp(config: ServerConfig, logging: Logging): (() => void) | undefined {
-  if (config.logDestination.kind !== 'file' || process.stdin.isTTY) return undefined;
+/**
+ * logrotate sends SIGHUP for a new file, and what renews certificates does; a closing terminal sends it, too, and then
+ * means the node.
+ */
+function renewOnHangUp(
+  { logDestination, ownCertificate }: ServerConfig,
+  logging: Logging,
+  renewCertificates: () => void,
+): (() => void) | undefined {
+  const logsToFile = logDestination.kind === 'file';
+  if ((!logsToFile && ownCertificate === undefined) || process.stdin.isTTY) return undefined;
   return () => {
     try {
-      logging.reopen();
+      if (logsToFile) logging.reopen();
     } catch (error) {
       logging.logger('node').error({ error }, "the log file can't be opened anew; the old one stays in use");
     }
+    renewCertificates();
   };
 }
 

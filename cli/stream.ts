@@ -18,8 +18,10 @@ import type {
   StreamInfo,
   StreamSummary,
 } from '../src/client/index.js';
-import { checkStreamName, compileGlob } from '../src/event/index.js';
+import { checkProducerName, checkStreamName, compileGlob } from '../src/event/index.js';
+import { repeatedKey } from '../src/wire/index.js';
 import { collect } from './command-word.js';
+import { jsonText } from './lines.js';
 import { clientCommand, Settings, withClient, withReader } from './options.js';
 import { printResult, tableOf, withProgress } from './output.js';
 
@@ -40,14 +42,14 @@ const CREATE_HELP = `Each stream has its own order, ids, groups and channels. Ex
   $ flotilla produce --stream orders -n /orders/1 -d '{"total":20}'`;
 
 function createCommand(): Command {
-  const command = addBounds(clientCommand('create', 'make a stream', CREATE_HELP).argument('<name>', 'the stream'))
+  const command = addSettings(clientCommand('create', 'make a stream', CREATE_HELP).argument('<name>', 'the stream'))
     .option('--replicas <n>', 'how many nodes have it (default: 3, or as many as there are)')
     .option('--json', 'print the stream as one object');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
     const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
-    const options = { replicas, ...boundsOf(settings) };
+    const options = { replicas, ...settingsOf(settings) };
     const create = (client: FlotillaClient): Promise<StreamSummary> =>
       withProgress('creating the stream', () => client.createStream(name, options));
     const created = await withClient(settings, create);
@@ -121,7 +123,7 @@ function showCommand(): Command {
 
 const BOUNDS = ['max-events', 'max-bytes', 'max-age'] as const;
 
-const CHANGES = [...BOUNDS, 'schema', 'dead-letter'] as const;
+const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
 
 const COUNT_UNITS: Units = new Map([['', 1]]);
 
@@ -139,8 +141,8 @@ Examples:
   $ flotilla stream set --schema '/orders/**=none' --no-dead-letter`;
 
 function setCommand(): Command {
-  const about = 'change how much of a stream is kept, and what its events have to be';
-  const command = addBounds(clientCommand('set', about, SET_HELP))
+  const about = 'change how much of a stream is kept, what its events have to be, and who may append';
+  const command = addSettings(clientCommand('set', about, SET_HELP))
     .argument('[name]', 'the stream (default: that of --stream)')
     .option('--schema <glob=file>', 'what events of these namespaces have to be; none: anything; repeatable', collect)
     .option('--dead-letter', 'keep events that break a schema below /$dead, and tell their producer')
@@ -151,7 +153,7 @@ function setCommand(): Command {
     if (!CHANGES.some((change) => settings.isGiven(change)))
       settings.fail(`name what to change: --${CHANGES.join(', --')}`);
     const changes = {
-      ...boundsOf(settings),
+      ...settingsOf(settings),
       schemas: await schemasOf(settings),
       deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
     };
@@ -161,19 +163,28 @@ function setCommand(): Command {
   });
 }
 
-function addBounds(command: Command): Command {
+function addSettings(command: Command): Command {
   return command
     .option('--max-events <n>', 'keep so many events; none: no bound')
     .option('--max-bytes <size>', 'keep so much of the log; none: no bound')
-    .option('--max-age <duration>', 'keep events for so long; none: no bound');
+    .option('--max-age <duration>', 'keep events for so long; none: no bound')
+    .option('--writer <name>', 'only the producer of this name may append; none: anybody may');
 }
 
-function boundsOf(settings: Settings): StreamChanges {
+function settingsOf(settings: Settings): StreamChanges {
   return {
     maxEvents: boundOf(settings, 'max-events', COUNT_UNITS, 'a whole number'),
     maxBytes: boundOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
     maxAgeMs: boundOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
+    writer: writerOf(settings),
   };
+}
+
+function writerOf(settings: Settings): string | null | undefined {
+  const name = settings.text('writer');
+  if (name === undefined || name === 'none') return name === undefined ? undefined : null;
+  settings.checked('writer', () => checkProducerName(name, 'writer'));
+  return name;
 }
 
 /** Undefined where the option is not given. */
@@ -205,7 +216,14 @@ async function schemasOf(settings: Settings): Promise<Record<string, EventSchema
 
 async function schemaIn(settings: Settings, file: string): Promise<EventSchema> {
   try {
-    return JSON.parse(await readFile(file, 'utf8')) as EventSchema;
+    const text = jsonText(await readFile(file), file) ?? '';
+    const schema: unknown = JSON.parse(text);
+    const repeated = repeatedKey(text);
+    if (repeated !== undefined)
+      throw new Error(`the key ${JSON.stringify(repeated)} is there twice, and only one could count`);
+    // "null" in a request removes a schema.
+    if (schema === null) throw new Error('it is null; write none in place of the file to remove the schema');
+    return schema as EventSchema;
   } catch (error) {
     return settings.refuse('schema', `${file} holds no schema: ${messageOf(error)}`);
   }
@@ -223,7 +241,7 @@ async function print(settings: Settings, info: StreamInfo): Promise<void> {
 }
 
 function textOf({ name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex }: StreamInfo): string {
-  const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters } = settings;
+  const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters, writer } = settings;
   const rows: [string, string][] = [
     ['stream', name],
     ['incarnation', incarnation],
@@ -239,6 +257,7 @@ function textOf({ name, incarnation, settings, firstId, lastId, events, storedBy
       `${glob} ${JSON.stringify(schema)}`,
     ]),
     ...(deadLetters ? ([['dead letters', 'kept']] as [string, string][]) : []),
+    ...(writer === null ? [] : ([['writer', writer]] as [string, string][])),
   ];
   return rows.map(([title, value]) => `${title.padEnd(13)}${value}\n`).join('');
 }

@@ -1,17 +1,20 @@
 /**
- * Usage: npm run hostile -- [--minutes 2] [--seed N] [--only PATTERN]
+ * Usage: npm run hostile -- [--minutes 2] [--seed N] [--only PATTERN] [--untimed]
  *
  * Random hostile input against three nodes, from a process of its own, while a producer sends 50 events a second: valid
  * and broken messages on every method, also of those between nodes; what inflates to gigabytes; floods and fragments of
- * HTTP/2; readers that take nothing; thousands of streams and sockets. `--only` takes the attacks whose name a regular
- * expression matches: see hostile/attacker.ts. A seed has the same attacks in the same order.
+ * HTTP/2 and websockets; readers that take nothing; thousands of streams and sockets. `--only` takes the attacks whose
+ * name a regular expression matches: see hostile/attacker.ts. A seed has the same attacks in the same order.
  *
  * No node may end or take more than 600 MB, and the producer never waits longer than three seconds for a receipt. A
  * minute after the last attack each node is back to what it took before, within 30 MB, and what was acknowledged is
- * there. Prints JSON lines, the summary last, and ends with 1 at the first breach.
+ * there. Prints JSON lines, the summary last, and ends with 1 after a breach. `--untimed` leaves out what depends on
+ * the speed of the machine: the three seconds, and the minute afterwards.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { arch } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -33,22 +36,24 @@ const PERIOD_MS = 200;
 /** The log has so much before the attacks begin: readers have something to read, and the nodes' caches are full. */
 const LOG_BYTES = 100 * MB;
 
-/**
- * As the container image has it (docs/operating.md, "Memory"): without it the allocator of glibc keeps what was freed.
- */
-const ALLOCATOR = { MALLOC_MMAP_THRESHOLD_: '65536', MALLOC_TRIM_THRESHOLD_: '131072' };
+/** As the container image has it (docs/operating.md, "Memory"), else what comes closest to it without that library. */
+const JEMALLOC = `/usr/lib/${arch() === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libjemalloc.so.2`;
+const ALLOCATOR = existsSync(JEMALLOC)
+  ? { LD_PRELOAD: JEMALLOC, MALLOC_CONF: 'background_thread:true,narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0' }
+  : { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '65536', MALLOC_TRIM_THRESHOLD_: '131072' };
 
 const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '2' },
     seed: { type: 'string', default: String(Math.floor(Date.now() / 1000) % 1_000_000) },
+    untimed: { type: 'boolean', default: false },
     only: { type: 'string', default: '' },
   },
 });
 const minutes = Number(values.minutes);
 const beganMs = performance.now();
 
-/** What was seen of the nodes and of the producer; throws at a breach. */
+/** What was seen of the nodes and of the producer; throws where a node has ended, or no receipt comes any more. */
 class Watch {
   readonly peaks: number[] = [];
   longestGapMs = 0;
@@ -75,13 +80,11 @@ class Watch {
   }
 
   private look(): void {
-    const gapMs = Math.max(this.longestGapMs, performance.now() - this.lastReceiptMs);
-    assert.ok(gapMs < GAP_MS_MAX, `no event was acknowledged for ${Math.round(gapMs)} ms`);
+    const gapMs = performance.now() - this.lastReceiptMs;
+    assert.ok(gapMs < REST_MS, `no event was acknowledged for ${Math.round(gapMs)} ms`);
     for (const [place, node] of this.cluster.nodes.entries()) {
       assert.ok(node.running, `node ${node.actor} ended: ${JSON.stringify(node.exit)}`);
-      const bytes = node.residentBytes();
-      assert.ok(bytes < RESIDENT_BYTES_MAX, `node ${node.actor} takes ${Math.round(bytes / MB)} MB`);
-      this.peaks[place] = Math.max(this.peaks[place] ?? 0, bytes);
+      this.peaks[place] = Math.max(this.peaks[place] ?? 0, node.residentBytes());
     }
   }
 }
@@ -155,17 +158,18 @@ async function run(cluster: Cluster): Promise<void> {
   } finally {
     attacker.kill();
   }
-  await watch.during(REST_MS);
-  const after = resident();
+  const kept = (): number[] => resident().map((bytes, place) => bytes - (baseline[place] ?? 0));
+  if (!values.untimed) await watch.during(REST_MS, () => print({ keptMB: inMegabytes(kept()) }));
+  const after = kept();
   await producers.stop();
   const events = await readThrough(cluster.node(1).connect(), { glob: '/acknowledged' });
   producers.verifyOwn(events);
-  print({ ...state(), attacks: Object.fromEntries(made), baselineMB: inMegabytes(baseline), lost: 0 });
+  print({ ...state(), attacks: Object.fromEntries(made), keptMB: inMegabytes(after), lost: 0 });
+  assert.ok(Math.max(...watch.peaks) < RESIDENT_BYTES_MAX, `the nodes took up to ${inMegabytes(watch.peaks)} MB`);
+  if (values.untimed) return;
+  assert.ok(watch.longestGapMs < GAP_MS_MAX, `no event was acknowledged for ${Math.round(watch.longestGapMs)} ms`);
   for (const [place, bytes] of after.entries())
-    assert.ok(
-      bytes < (baseline[place] ?? 0) + RESIDENT_BYTES_KEPT,
-      `node ${place + 1} has kept ${Math.round((bytes - (baseline[place] ?? 0)) / MB)} MB`,
-    );
+    assert.ok(bytes < RESIDENT_BYTES_KEPT, `node ${place + 1} has kept ${Math.round(bytes / MB)} MB`);
 }
 
 const cluster = await Cluster.plan();

@@ -9,8 +9,18 @@ import { pick } from '../../src/sim/draws.js';
 import { Outsider } from '../../test/support/outsider.js';
 import { type Attack, hold } from './attack.js';
 import { anyCalls, gzipBombs, unfinishedRequests } from './calls.js';
-import { idleSockets, slowRequests, stalledReaders, tails } from './crowds.js';
+import {
+  idleProducers,
+  idleSockets,
+  silentMembers,
+  slowRequests,
+  stalledEventStreams,
+  stalledReaders,
+  tails,
+  unfinishedBodies,
+} from './crowds.js';
 import { frameFlood, halfHeaders, noise, rapidReset } from './floods.js';
+import { websockets } from './sockets.js';
 
 const ATTACKS: Readonly<Record<string, (attack: Attack) => Promise<void>>> = {
   anyCalls,
@@ -18,13 +28,18 @@ const ATTACKS: Readonly<Record<string, (attack: Attack) => Promise<void>>> = {
   frameFlood,
   gzipBombs,
   halfHeaders,
+  idleProducers,
   idleSockets,
   noise,
   rapidReset,
+  silentMembers,
   slowRequests,
+  stalledEventStreams,
   stalledReaders,
   tails,
+  unfinishedBodies,
   unfinishedRequests,
+  websockets,
 };
 const LANES = 3;
 const ATTACK_MS = 15_000;

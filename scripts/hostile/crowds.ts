@@ -1,14 +1,20 @@
 /** Many of something that is harmless by itself: readers, tails, connections. */
 import { randomBytes } from 'node:crypto';
+import { gzipSync } from 'node:zlib';
+import { LIMITS } from '../../src/base/index.js';
 import { between, pick } from '../../src/sim/draws.js';
+import { proto } from '../../src/wire/index.js';
 import { type Attack, hold } from './attack.js';
-import { RawConnection, readCall, reset } from './frames.js';
+import { openSession, prefixed, startCall } from './calls.js';
+import { callHeaders, END_HEADERS, FRAME, frame, RawConnection, readCall, reset } from './frames.js';
 
 const STALLED_READERS = 200;
 const TAILS = 2000;
 const RESET_TAILS = 20_000;
 /** So many are open before the first is given up. */
 const OPEN_TAILS = 100;
+const GROUPS = 100;
+const IDLE_CALLS = 4096;
 const SOCKETS = 1000;
 const SLOW_REQUESTS = 300;
 const DRIP_MS = 500;
@@ -23,6 +29,14 @@ export async function stalledReaders(attack: Attack): Promise<void> {
     for (let reader = 0; reader < STALLED_READERS / connections; reader++)
       await connection.send(readCall(2 * reader + 1, { packed: attack.random() < 0.5 }));
   }
+  await hold(attack, HOLD_MS);
+}
+
+/** The same over HTTP. */
+export async function stalledEventStreams(attack: Attack): Promise<void> {
+  const head = 'GET /v1/streams/default/events HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: text/event-stream\r\n\r\n';
+  for (let opened = 0; opened < STALLED_READERS; opened++)
+    new RawConnection(attack, attack.httpPort).socket.pause().write(head);
   await hold(attack, HOLD_MS);
 }
 
@@ -41,6 +55,42 @@ export async function tails(attack: Attack): Promise<void> {
     if (!(await connection.send(readCall(2 * tail + 1, request), ...given))) return;
   }
   if (stay) await hold(attack, HOLD_MS);
+}
+
+/** Members of many groups, each of which has the whole log to get: they ask for events, and answer for none. */
+export async function silentMembers(attack: Attack): Promise<void> {
+  const session = openSession(attack);
+  for (let member = 0; member < GROUPS && !attack.signal.aborted; member++) {
+    const group = `hostile-${member}`;
+    const creation = proto.CreateGroupRequest.encode({
+      stream: '',
+      name: group,
+      settings: undefined,
+      start: undefined,
+    });
+    const created = startCall(session, '/flotilla.v1.GroupService/CreateGroup')?.resume();
+    created?.end(prefixed(creation.finish()));
+    await new Promise((resolve) => (created === undefined ? resolve(undefined) : created.once('close', resolve)));
+    const consuming = startCall(session, '/flotilla.v1.GroupService/Consume');
+    // Half of them do not even read.
+    if (member % 2 === 0) consuming?.resume();
+    const joining = proto.ConsumeRequest.encode({
+      request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false } },
+      credit: LIMITS.groupMemberEvents,
+    });
+    consuming?.write(prefixed(joining.finish()));
+  }
+  await hold(attack, HOLD_MS);
+}
+
+/** Producers that send nothing: as many as one connection may have. */
+export async function idleProducers(attack: Attack): Promise<void> {
+  const connection = new RawConnection(attack);
+  await connection.greet();
+  const headers = callHeaders('/flotilla.v1.EventService/Produce');
+  for (let call = 0; call < IDLE_CALLS; call++)
+    if (!(await connection.send(frame(FRAME.headers, END_HEADERS, 2 * call + 1, headers)))) return;
+  await hold(attack, HOLD_MS);
 }
 
 /** Connections that say nothing, or no more than a greeting. */
@@ -66,6 +116,31 @@ export async function slowRequests(attack: Attack): Promise<void> {
       else if (kind === 'noise') await connection.send(randomBytes(between(random, 1, 1000)));
       else await connection.send(Buffer.from('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(10)));
     }
+    await hold(attack, DRIP_MS);
+  }
+}
+
+/** Bodies for the HTTP port that never end: byte by byte, of events as fast as they are taken, or inflating hugely. */
+export async function unfinishedBodies(attack: Attack): Promise<void> {
+  const lines = Buffer.from('{"namespace":"/hostile/body"}\n'.repeat(400));
+  const [encoding, piece] = pick(attack.random, [
+    ['identity', Buffer.from('{')],
+    ['identity', lines],
+    ['identity', Buffer.alloc(100_000, 'x')],
+    ['gzip', gzipSync(Buffer.alloc(10_000_000, 'x'))],
+  ] as const);
+  const head = [
+    'POST /v1/streams/default/events HTTP/1.1',
+    'Host: 127.0.0.1',
+    'Content-Type: application/x-ndjson',
+    `Content-Length: ${LIMITS.httpBatchBytes}`,
+    ...(encoding === 'gzip' ? ['Content-Encoding: gzip'] : []),
+    '\r\n',
+  ].join('\r\n');
+  const sockets = Array.from({ length: SLOW_REQUESTS }, () => new RawConnection(attack, attack.httpPort).socket);
+  for (const socket of sockets) socket.resume().write(head);
+  for (let sent = 0; sent < HOLD_MS / DRIP_MS; sent++) {
+    for (const socket of sockets) if (socket.writable && !socket.writableNeedDrain) socket.write(piece);
     await hold(attack, DRIP_MS);
   }
 }

@@ -26,6 +26,11 @@ export class BoundedQueue<T> {
     return this.items[this.head];
   }
 
+  /** The item that so many others are before. */
+  at(position: number): T | undefined {
+    return this.items[this.head + position];
+  }
+
   shift(): T | undefined {
     if (this.head === this.items.length) return undefined;
     const item = this.items[this.head];

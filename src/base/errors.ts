@@ -20,6 +20,12 @@ export const ERRORS = {
     ...REFUSED,
     meaning: 'A field is malformed; the message names it and says why.',
   },
+  UNAUTHENTICATED: {
+    grpc: 'UNAUTHENTICATED',
+    http: 401,
+    ...REFUSED,
+    meaning: 'The caller does not say who it is, or does not prove it; nothing was looked at, and nothing was done.',
+  },
   PERMISSION_DENIED: {
     grpc: 'PERMISSION_DENIED',
     http: 403,
@@ -54,7 +60,7 @@ export const ERRORS = {
   TOO_MANY_REQUESTS: {
     ...EXHAUSTED,
     http: 429,
-    meaning: 'A bound on what may wait or be open is reached; nothing was proposed.',
+    meaning: 'A rate limit, or a bound on what may wait or be open, is reached; nothing was proposed.',
   },
   LIMIT_REACHED: {
     ...REFUSED,
@@ -107,6 +113,7 @@ export const ERRORS = {
     grpc: 'ABORTED',
     http: 412,
     ...REFUSED,
+    exit: 5,
     meaning: 'An event in the stream breaks a condition of the append; the message names it. Nothing was appended.',
   },
   SCHEMA_VIOLATION: {
@@ -206,11 +213,18 @@ export class FlotillaError extends Error {
   readonly code: ErrorCode;
   /** HOST:PORT of the leader, where the failing side knew it. */
   readonly leader: string | undefined;
+  /** Before that the same call is refused again, where the failing side knew it. */
+  readonly retryAfterMs: number | undefined;
 
-  constructor(code: ErrorCode, message: string, options: { cause?: unknown; leader?: string | undefined } = {}) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options: { cause?: unknown; leader?: string | undefined; retryAfterMs?: number | undefined } = {},
+  ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.leader = options.leader;
+    this.retryAfterMs = options.retryAfterMs;
   }
 
   /** Those of `flotilla` are also instances of the class that `flotilla/client` has: each entry holds a copy. */

@@ -1,4 +1,7 @@
+import { ACCESS_LIMITS } from './access-limits.js';
+import { HTTP_LIMITS } from './http-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
+import { WEBHOOK_LIMITS } from './webhook-limits.js';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -16,9 +19,13 @@ export const LIMITS = {
   filterBytes: 8 * KiB,
   /** What a node keeps in memory of its namespace indexes: two bytes a namespace and segment. */
   nameFilterBytes: 64 * MiB,
+  /** Paths that a namespace is below, by which it is found. */
+  indexedPaths: 16,
   /** Conditions of one append, and patterns of each. */
   appendConditions: 16,
   conditionGlobs: 16,
+  /** An append is looked at again where the log, or what the stream asks for, has changed: so often in all. */
+  appendTries: 32,
   /** type, contentType and metadata of one event, together. */
   attributeBytes: 8 * KiB,
   /** Default of --max-event-bytes: data of one event. */
@@ -31,6 +38,10 @@ export const LIMITS = {
   /** … and replicas of each: so many may be asked for, and so many it has where nobody asks. */
   streamReplicas: 7,
   streamReplicasDefault: 3,
+  /** So many streams of a cluster have metrics of their own: those that were made first. */
+  measuredStreams: 100,
+  /** So many streams at a time does one node, as their leader, copy to new replicas. */
+  streamsCopied: 2,
   producerNameLength: 50,
   groupNameLength: 50,
   channelNameLength: 50,
@@ -51,8 +62,10 @@ export const LIMITS = {
   inlineBodyBytes: 512 * KiB,
   /** The heap of that thread; what the largest batch takes there is some 200 MiB … */
   batchThreadBytes: 384 * MiB,
-  /** … and how long it is kept for the next one. */
-  batchThreadIdleMs: 30_000,
+  /** … what it keeps of it while it waits for the next one … */
+  batchThreadKeptBytes: 32 * MiB,
+  /** … and how long it does so. */
+  batchThreadIdleMs: 5_000,
   /** Memory beside a message that may change threads with it. */
   messageSlackBytes: 4 * KiB,
   /** An encoded batch on its way in: the client closes a batch that waits at this size. */
@@ -102,16 +115,25 @@ export const LIMITS = {
   schemaDepth: 200,
   /** Dead letters of one batch: each is longer than the event that was sent, and all have to fit into a message. */
   deadLettersPerBatch: 256,
-  /** Batches that wait until their events were held against schemas. */
+  /** Batches of a stream that wait until their events were held against schemas, or the filters of who listens. */
   uncheckedBytes: 64 * MiB,
+  /** Events that are not stored: so many go in one call, or one larger event … */
+  publishedBytes: 1 * MiB,
+  /** … so many wait for those who listen at a node, and for each other node: the oldest give way. */
+  unheardBytes: 8 * MiB,
   /** Events of a group that its members hold, or that wait for one: so many, and so many bytes of them. */
   groupEvents: 65_536,
   groupBytes: 16 * MiB,
+  /** What all groups of a node hold so; one that has nothing yet reads on until it is twice as much. */
+  groupsBytes: 32 * MiB,
   /** What one member may hold. */
   groupMemberEvents: 1000,
-  /** Calls that a node has passed on to the leaders of streams: so many members of groups, and as many others … */
+  /**
+   * Calls that a node has passed on to others: so many that last, which are reads, producers and members of groups, and
+   * as many that have one answer …
+   */
   relayedCalls: 256,
-  /** … and what the members append with their acknowledgements and the leaders' connections have not taken. */
+  /** … and batches in calls that last, as far as the connections have not taken them. */
   relayedBytes: 32 * MiB,
   /** Runs of a group's parked events that were replayed or dropped, with others between them. */
   unparkedRanges: 8192,
@@ -136,7 +158,7 @@ export const LIMITS = {
   /** … and how long for memory, before it is refused. */
   readWaitMs: 10_000,
   /** Log records that a node holds for its readers while it goes through them. */
-  readRecordsBytes: 64 * MiB,
+  readRecordsBytes: 48 * MiB,
   /** What one read takes of that until it is known how large the records are: so few go on at once. */
   readReservationBytes: 8 * MiB,
   /** A reader that takes nothing for so long gives up the records that it holds, and reads them again. */
@@ -144,11 +166,11 @@ export const LIMITS = {
   /** Responses that were encoded for one call and not yet taken by its connection … */
   unsentBytesPerStream: 4 * MiB,
   /** … for all calls of a connection: where they are more, each gets a smaller part … */
-  unsentBytesPerConnection: 32 * MiB,
-  /** … of one address … */
-  unsentBytesPerAddress: 48 * MiB,
+  unsentBytesPerConnection: 24 * MiB,
+  /** … of one principal, or address where callers do not say who they are … */
+  unsentBytesPerCaller: 36 * MiB,
   /** … and of a node. */
-  unsentBytes: 64 * MiB,
+  unsentBytes: 48 * MiB,
   /** While other calls wait for that, a call of which the connection has taken nothing for so long is ended. */
   unsentStallMs: 5_000,
   /** Lists of namespaces and traces that are being made at once … */
@@ -157,6 +179,9 @@ export const LIMITS = {
   talliedNamespaceBytes: 4 * MiB,
   /** A message ends with the batch, or a group's event, that reaches this: the C library gives back twice that. */
   readResponseBytes: 128 * KiB,
+  /** Such messages that a node keeps for tails that select the same, and the events of each. */
+  sharedTailSteps: 16,
+  sharedTailEvents: 2048,
 
   // What may wait in a client
   /** Batches of one producer that were sent and not answered, at most as many as the stream remembers of it. */
@@ -179,22 +204,24 @@ export const LIMITS = {
 
   // What comes in
   /** What a node holds of requests: arriving, waiting for a handler, and single ones until they are answered … */
-  inboundBytes: 128 * MiB,
-  /** … from one address … */
-  inboundBytesPerAddress: 96 * MiB,
+  inboundBytes: 64 * MiB,
+  /** … of one principal, or address where callers do not say who they are … */
+  inboundBytesPerCaller: 48 * MiB,
   /** … and on one connection; more than the largest message. */
   inboundBytesPerConnection: 32 * MiB,
   /** A handler that has not taken so much of what was handed over is given no further message. */
   handedOverBytes: 256 * KiB,
   /** A request of a call without events, or of health and reflection, inflates to this at most. */
   inflatedBytes: 256 * KiB,
-  /** The largest request of health and reflection. */
+  /** The largest request of health, of reflection, and of a log-in. */
   standardRequestBytes: 64 * KiB,
 
   // Connections
   /** Open connections of one node's port. */
   connections: 4096,
-  concurrentStreamsPerConnection: 4096,
+  concurrentStreamsPerConnection: 2048,
+  /** Calls under way on all of them: each takes some 12 KiB, whatever it does. */
+  calls: 4096,
   /** Calls of a connection whose begin or end waits for its turn; further ones do not wait. */
   waitingCalls: 16_384,
   /** Messages of one stream that were handed over and not yet taken by the connection. */
@@ -216,6 +243,9 @@ export const LIMITS = {
   keepaliveTimeoutMs: 5_000,
   /** A connection without a call is closed after this time. */
   connectionIdleMs: 300_000,
+  /** How long a caller may take to agree on keys, and how many may be at it on one port. */
+  tlsHandshakeMs: 5_000,
+  tlsHandshakes: 512,
   /** How long the socket of a connection that was given up waits for its peer to close as well. */
   connectionFarewellMs: 200,
   /** First wait before a lost connection is dialled again; it grows up to the maximum. */
@@ -274,6 +304,12 @@ export const LIMITS = {
   copiedNamespaceBytes: 256 * KiB,
   /** Sealed segments whose LevelDB is held open for readers, over all groups of a node. */
   openSealedSegments: 2,
+  /** Groups of a node that campaign at a time: few, so that their votes are on slow disks before they give up. */
+  campaigns: 4,
+  /** Groups that a node opens or makes at a time: the disk makes the directories of several durable in one go. */
+  groupsOpenedAtOnce: 8,
+  /** … but of larger write-ahead logs than this it opens one at a time: each is in memory until it is a table. */
+  smallLogBytes: 2 * MiB,
   /** How often a node asks how much space its disk has left … */
   spaceCheckMs: 500,
   /** … and after how many bytes written even sooner. */
@@ -310,17 +346,11 @@ export const LIMITS = {
   /** One message of a list of namespaces. */
   listedNamespaces: 1024,
 
-  // HTTP
-  httpConnections: 256,
-  httpHeaderBytes: 8 * KiB,
-  httpHeaders: 64,
-  /** How long a request's head, and the whole request, may take to arrive. */
-  httpHeadersTimeoutMs: 5_000,
-  httpRequestTimeoutMs: 10_000,
-  /** A connection on which nothing moves is closed after this time; longer than a usual scrape interval. */
-  httpIdleMs: 65_000,
-
   // Logs and settings
+  /** What a node tells in its status log at a time; what is more is counted. */
+  statusEvents: 1024,
+  /** So much is kept of a status log that a node makes. */
+  statusLogBytes: 256 * MiB,
   /** Log lines that wait for a reader of stdout that has stalled; beyond it lines are dropped and counted. */
   logBufferBytes: 1 * MiB,
   /** How long a stopping node waits for such a reader. */
@@ -328,7 +358,10 @@ export const LIMITS = {
   configFileBytes: 256 * KiB,
   configFileAliases: 16,
 
+  ...ACCESS_LIMITS,
+  ...HTTP_LIMITS,
   ...TIME_LIMITS,
+  ...WEBHOOK_LIMITS,
 } as const;
 
 /** How large segments are where no option says it. */

@@ -1,3 +1,5 @@
+import { invalidArgument } from './errors.js';
+
 /** Units and what they stand for in the smallest one; the empty name is a bare number's. */
 export type Units = ReadonlyMap<string, number>;
 
@@ -24,4 +26,10 @@ export function parseQuantity(text: string, units: Units): number | undefined {
   const [, digits = '', unit = ''] = /^([0-9]{1,15}) ?([A-Za-z]*)$/.exec(text) ?? [];
   const factor = units.get(unit);
   return digits === '' || factor === undefined ? undefined : Number(digits) * factor;
+}
+
+/** Throws INVALID_ARGUMENT, which names the field. */
+export function checkRange(field: string, value: number, min: number, max: number): void {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return;
+  throw invalidArgument(`${field}: ${value} is not a whole number from ${min} to ${max}`);
 }

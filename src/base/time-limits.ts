@@ -39,10 +39,21 @@ export const TIME_LIMITS = {
   retentionRetryMs: 5000,
   /** … and how long, at most, before what is kept has its age looked at: the clock may be set meanwhile. */
   retentionAgeMs: 600_000,
+  /** For how long a node relies on what another one has said of a stream's leader. */
+  leaderKnownMs: 500,
   /** How often a node looks for members that are not where they were. */
   memberSearchMs: 500,
   /** How soon a leader tries again to bring the cluster's state or a configuration in line with the members. */
   memberRetryMs: 100,
+  /** How often a leader looks whether the member that is to lead a stream can do so … */
+  leaderReturnCheckMs: 1000,
+  /** … and how long it has led, at least, when it hands the stream over. */
+  leaderReturnMs: 5000,
+  /** How often the leader of the cluster looks which members it is linked with … */
+  awayCheckMs: 1000,
+  /** … and what may be set as the time after which a member that is gone counts as away. */
+  replaceAfterMsMin: 1000,
+  replaceAfterMsMax: 30 * 86_400_000,
   /** How often a node looks whether there is a leader, and says why not. */
   leaderCheckMs: 3000,
   /** How long a read that met damage waits for its repair … */
@@ -80,6 +91,8 @@ export const TIME_LIMITS = {
   /** Between the attempts of a client; doubles from the first to the second. */
   clientBackoffMinMs: 25,
   clientBackoffMaxMs: 250,
+  /** How long a client waits for the answer of a leader that another one has replaced: it may never come. */
+  clientFormerLeaderMs: 100,
   /** How long a client waits for a node that knows no leader to tell of one, before it asks the next node. */
   clientListenMs: 250,
   /** What is left of a call's time when a client makes no further attempt at it: a node that answers does so sooner. */
@@ -93,7 +106,17 @@ export const TIME_LIMITS = {
   clientKeepaliveTimeoutMs: 3000,
   /** The same for one on which a read is open, which may have nothing to tell for long. */
   clientReadKeepaliveTimeMs: 300,
-  clientReadKeepaliveTimeoutMs: 1000,
+  clientReadKeepaliveTimeoutMs: 700,
   /** A client that follows no leader leaves a node that has refused everything for this time. */
   clientRefusedMs: 4000,
+  /** A leader waits so long for another node to take events that are not stored. */
+  hearingMs: 1_000,
+  /** How often a node writes to its status log. */
+  statusIntervalMs: 1_000,
+  /** A consumer group without members gives up what it has read after this time. */
+  abandonedGroupMs: 5_000,
+  /** How often a consumer group commits its position while only events come that do not concern it. */
+  groupPositionMs: 1_000,
+  /** The first pull of a group that lags waits at least so long for its events: they have to be read first. */
+  firstPullMs: 2_000,
 } as const;

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText } from './arguments.js';
@@ -20,6 +20,8 @@ export interface StreamSettings {
   readonly schemas: Readonly<Record<string, EventSchema>>;
   /** An event that breaks a schema is kept below `/$dead`, and its receipt tells; else it is refused. */
   readonly deadLetters: boolean;
+  /** The named producer that alone may append: of its holders the last that has opened it. Null: anybody may. */
+  readonly writer: string | null;
 }
 
 /** A JSON Schema, 2020-12. */
@@ -33,6 +35,7 @@ export interface StreamChanges {
   /** By glob; null removes the schema of that glob, and those of others stay. */
   readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
   readonly deadLetters?: boolean | undefined;
+  readonly writer?: string | null | undefined;
 }
 
 /** A stream, as the node that was asked knows it. */
@@ -63,8 +66,8 @@ export interface StreamSummary {
   readonly actorIds: readonly number[];
 }
 
-/** What a new stream begins with; a bound that is absent is none. */
-export interface NewStreamOptions extends StreamChanges {
+/** What a new stream begins with; a bound that is absent is none. Schemas are set once it is there. */
+export interface NewStreamOptions extends Omit<StreamChanges, 'schemas'> {
   /** How many nodes have it, up to 7. Default: 3, or as many as the cluster has. */
   readonly replicas?: number | undefined;
 }
@@ -77,13 +80,22 @@ export async function createStream(
   checkText(name, 'name');
   checkStreamName(name, 'name');
   checkOptions(options, {});
-  const { replicas = LIMITS.streamReplicasDefault, signal: _, ...settings } = options;
-  if (!Number.isInteger(replicas) || replicas < 1 || replicas > LIMITS.streamReplicas)
-    throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
-  const request = { stream: name, replicas, settings: streamChangesToProto(settings) };
+  const { replicas, signal: _, ...settings } = options;
+  const request = { stream: name, replicas: replicasOf(replicas), settings: streamChangesToProto(settings) };
   const { stream } = await askInTurn(context, STREAM, 'createStream', request, { signal: signalOf(options) });
   if (stream === undefined) throw new FlotillaError('INTERNAL', 'the node has told nothing of the stream');
   return stream;
+}
+
+export async function listStreams(context: ClientContext, options: CallOptions): Promise<StreamSummary[]> {
+  const asked = { isRead: true, signal: signalOf(options) };
+  return (await askInTurn(context, STREAM, 'listStreams', {}, asked)).streams;
+}
+
+export async function deleteStream(context: ClientContext, name: string, options: CallOptions): Promise<void> {
+  checkText(name, 'name');
+  checkStreamName(name, 'name');
+  await askInTurn(context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
 }
 
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
@@ -100,11 +112,18 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
       ),
       deadLetters: settings?.violationPolicy === ViolationPolicy.DEAD_LETTER,
+      writer: settings?.writer?.producer ?? null,
     },
     firstId: firstId || null,
     lastId: lastId || null,
     ...counts,
   };
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function replicasOf(replicas: number = LIMITS.streamReplicasDefault): number {
+  if (Number.isInteger(replicas) && replicas >= 1 && replicas <= LIMITS.streamReplicas) return replicas;
+  throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
 }
 
 /** What the protocol says where there is no bound; 0 there leaves a setting as it is. */
@@ -117,8 +136,9 @@ function boundFrom(value = NO_BOUND): number | null {
 /** Throws INVALID_ARGUMENT where a value can be no bound. */
 export function streamChangesToProto(changes: StreamChanges): proto.StreamSettings {
   checkOptions(changes, { deadLetters: 'boolean' }, 'changes');
-  const { maxEvents, maxBytes, maxAgeMs, schemas = {}, deadLetters } = changes;
+  const { maxEvents, maxBytes, maxAgeMs, schemas = {}, deadLetters, writer } = changes;
   checkOptions(schemas, {}, 'schemas');
+  if (writer !== undefined && writer !== null) checkText(writer, 'writer');
   const of = (name: string, value: number | null | undefined): number => {
     if (value === undefined || value === null) return value === null ? NO_BOUND : 0;
     if (Number.isSafeInteger(value) && value >= 1) return value;
@@ -130,6 +150,7 @@ export function streamChangesToProto(changes: StreamChanges): proto.StreamSettin
     maxAgeMs: of('maxAgeMs', maxAgeMs),
     schemas: Object.entries(schemas).map(([glob, schema]) => ({ glob, schema: schemaText(glob, schema) })),
     violationPolicy: policyOf(deadLetters),
+    writer: writer === undefined ? undefined : { producer: writer ?? '' },
   };
 }
 
@@ -140,35 +161,12 @@ function policyOf(deadLetters: boolean | undefined): proto.ViolationPolicy {
 
 function schemaText(glob: string, schema: EventSchema | null): string {
   if (schema === null) return '';
-  if (typeof schema === 'boolean' || (typeof schema === 'object' && !Array.isArray(schema)))
+  const field = `schemas[${JSON.stringify(glob)}]`;
+  if (typeof schema !== 'boolean' && (typeof schema !== 'object' || Array.isArray(schema)))
+    throw invalidArgument(`${field}: a schema is an object, true or false, and null removes it`);
+  try {
     return JSON.stringify(schema);
-  throw invalidArgument(`schemas[${JSON.stringify(glob)}]: a schema is an object, true or false, and null removes it`);
-}
-
-/** A member of the cluster, as the node that was asked sees it. */
-export interface NodeStatus {
-  readonly actorId: number;
-  /** HOST:PORT that others are told. */
-  readonly address: string;
-  /** Undefined where the node could not be reached. */
-  readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | undefined;
-  readonly term: number;
-  readonly commitIndex: number;
-  readonly lastIndex: number;
-  /** Entries that the leader has committed and this node does not yet know of. */
-  readonly lag: number;
-  readonly reachable: boolean;
-  readonly version: string;
-}
-
-const ROLES: Readonly<Record<proto.NodeRole, NodeStatus['role']>> = {
-  [proto.NodeRole.UNSPECIFIED]: undefined,
-  [proto.NodeRole.LEADER]: 'leader',
-  [proto.NodeRole.FOLLOWER]: 'follower',
-  [proto.NodeRole.CANDIDATE]: 'candidate',
-  [proto.NodeRole.LEARNER]: 'learner',
-};
-
-export function nodeStatusFrom(message: proto.NodeStatus): NodeStatus {
-  return { ...message, role: ROLES[message.role] };
+  } catch (cause) {
+    throw invalidArgument(`${field}: it can't be written as JSON: ${messageOf(cause).split('\n')[0]}`, { cause });
+  }
 }

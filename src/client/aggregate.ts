@@ -1,6 +1,6 @@
 import { FlotillaError } from '../base/index.js';
 import { literalGlob } from '../event/index.js';
-import { checkOptions, checkText } from './arguments.js';
+import { checkOptions, checkTexts } from './arguments.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
@@ -8,6 +8,9 @@ import type { Receipt } from './produce/receipt.js';
 import type { EventIterator } from './read/event.js';
 import type { ReadOptions } from './read/event-read.js';
 import type { EventForm } from './typed/event-form.js';
+
+/** Which events make a state: those at and below a namespace, or those that globs select. */
+export type AggregateScope = string | { readonly glob: string | readonly string[] };
 
 /** The state that an event makes of the one before it, which stays as it is. */
 export type Evolve<State, Out> = (state: State, event: Out) => State;
@@ -17,7 +20,7 @@ interface Source {
   read(options?: ReadOptions): EventIterator;
 }
 
-/** What the events at and below a namespace come to, and the way to add to them only what their state allows. */
+/** What events come to, and the way to add to them only what their state allows. */
 export class Aggregate<State, Out, In> {
   private readonly source: Source;
   private readonly form: EventForm<Out, In>;
@@ -29,14 +32,13 @@ export class Aggregate<State, Out, In> {
   constructor(
     source: Source,
     form: EventForm<Out, In>,
-    options: { readonly namespace: string; readonly initial: State; readonly evolve: Evolve<State, Out> },
+    options: { readonly of: AggregateScope; readonly initial: State; readonly evolve: Evolve<State, Out> },
   ) {
     checkOptions(options, { evolve: 'function' });
-    const { namespace, initial, evolve } = options;
-    checkText(namespace, 'namespace');
+    const { of, initial, evolve } = options;
     this.source = source;
     this.form = form;
-    this.globs = [literalGlob(namespace), `${literalGlob(namespace)}/**`];
+    this.globs = globsOf(of);
     this.initial = initial;
     this.evolve = evolve;
   }
@@ -81,4 +83,12 @@ export class Aggregate<State, Out, In> {
     }
     return { state, last };
   }
+}
+
+function globsOf(of: AggregateScope): readonly string[] {
+  if (typeof of === 'string') return [literalGlob(of), `${literalGlob(of)}/**`];
+  checkOptions(of, {}, 'of');
+  const globs = typeof of.glob === 'string' ? [of.glob] : of.glob;
+  checkTexts(globs, 'glob');
+  return globs;
 }

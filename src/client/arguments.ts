@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 
 /** What an option may be, beside undefined. */
-type Kind = 'string' | 'boolean' | 'function' | 'object' | 'signal';
+type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
 
 /**
  * Programs without types hand in anything: what would end in a TypeError, or be taken for something else, is refused by

@@ -1,70 +1,64 @@
 import { setMaxListeners } from 'node:events';
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { checkStreamName, DEFAULT_STREAM, formatEventId, parseEventId } from '../event/index.js';
-import { ClusterPin, RpcClient } from '../rpc/index.js';
+import { FlotillaError } from '../base/index.js';
+import { formatEventId, parseEventId } from '../event/index.js';
 import { eventFromProto, proto } from '../wire/index.js';
+import { Access } from './access.js';
 import {
   createStream,
+  deleteStream,
+  listStreams,
   type NewStreamOptions,
-  type NodeStatus,
-  nodeStatusFrom,
   type StreamChanges,
   type StreamInfo,
   type StreamSummary,
   streamChangesToProto,
   streamInfoFrom,
 } from './admin.js';
-import { Aggregate, type Evolve } from './aggregate.js';
-import { checkActor, checkOptions, checkText, checkTexts } from './arguments.js';
+import { Aggregate, type AggregateScope, type Evolve } from './aggregate.js';
+import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
+import { type ClientOptions, contextOf } from './client-options.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from './connection/attempts.js';
-import { Hosts } from './connection/hosts.js';
+import { LearnedMembers } from './connection/learned-members.js';
 import { readInTurn } from './connection/read-in-turn.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
 import type { GroupOptions } from './groups/group-options.js';
+import {
+  type BalanceOptions,
+  balanceStreams,
+  drainMember,
+  formCluster,
+  type NodeStatus,
+  nodeStatusFrom,
+  removeMember,
+  type StreamMove,
+  transferLeadership,
+} from './members.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
 import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
+import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
 import { type Event, EventIterator, plainEvent } from './read/event.js';
 import { EventRead, type ReadOptions } from './read/event-read.js';
 import { type LogOptions, type LogPart, LogRead } from './read/log-read.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
+import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import { AS_IT_IS } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';
 import { TypedClient } from './typed/typed-client.js';
+import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
 
 const CLUSTER = proto.ClusterServiceDefinition;
 const EVENT = proto.EventServiceDefinition;
 const GROUP = proto.GroupServiceDefinition;
 const STREAM = proto.StreamServiceDefinition;
-
-export interface ClientOptions {
-  /**
-   * Any members of the cluster, as HOST[:PORT] or a comma list; the others are learned from them. Default:
-   * `localhost:3000`.
-   */
-  readonly hosts?: string | readonly string[] | undefined;
-  /** Default: `default`, the stream that always exists. */
-  readonly stream?: string | undefined;
-  /**
-   * Produce through the stream's leader (default), which saves a hop. `false`: stay with the node at hand while it
-   * answers, so that events bear its actor.
-   */
-  readonly followLeader?: boolean | undefined;
-  /** How long a call may take, retries included. Default: 30 s. */
-  readonly timeoutMs?: number | undefined;
-  /** How long to look for a first node that answers. Default: 5 s, at most `timeoutMs`. */
-  readonly connectTimeoutMs?: number | undefined;
-  /** Data of one event, at most; what the nodes' --max-event-bytes says. Default: 1 MiB. */
-  readonly maxEventBytes?: number | undefined;
-}
 
 /**
  * Produces to and reads from one stream of a cluster. All failures are FlotillaErrors: `code` says what failed,
@@ -74,32 +68,27 @@ export interface ClientOptions {
  * block; until then it keeps the process alive.
  */
 export class FlotillaClient implements AsyncDisposable {
+  /** Who may call the cluster, where it has a key. */
+  readonly access: Access;
   private readonly context: ClientContext;
   private readonly producer: Producer;
+  private readonly publisher: Publisher;
   /** Those that are open. */
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
-  private learnAgainMs = 0;
+  private readonly members: LearnedMembers;
 
   constructor(options: ClientOptions = {}) {
-    checkOptions(options, { stream: 'string', followLeader: 'boolean' });
-    const { hosts = 'localhost', stream = DEFAULT_STREAM, followLeader = true } = options;
-    checkStreamName(stream, 'stream');
     // Each call that is under way listens.
     setMaxListeners(0, this.closing.signal);
-    const timeoutMs = positive(options.timeoutMs ?? LIMITS.clientTimeoutMs, 'timeoutMs');
-    const connectTimeoutMs = positive(options.connectTimeoutMs ?? LIMITS.clientConnectTimeoutMs, 'connectTimeoutMs');
     this.context = {
-      hosts: new Hosts(hosts),
-      cluster: new ClusterPin(),
-      stream,
-      followLeader,
-      limits: { eventDataBytes: positive(options.maxEventBytes ?? LIMITS.eventDataBytes, 'maxEventBytes') },
-      timeoutMs,
-      connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
+      ...contextOf(options),
       closing: this.closing.signal,
-      onConnected: (address) => void this.learnMembers(address),
+      onConnected: (address) => void this.members.connected(address),
     };
+    this.members = new LearnedMembers(this.context);
+    this.access = new Access(this.context);
+    this.publisher = new Publisher(this.context);
     this.producer = this.startProducer(ProducerIdentity.unnamed());
   }
 
@@ -114,6 +103,14 @@ export class FlotillaClient implements AsyncDisposable {
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.producer.append(events, options);
+  }
+
+  /**
+   * Hands events to those who are listening now: tails with `nonDurable`. They are not stored, have no id, and come to
+   * each at most once. Resolves with the number of nodes that took them for somebody. Calls keep their order.
+   */
+  publish(events: readonly EventInput[], options?: CallOptions): Promise<number> {
+    return this.publisher.publish(events, options);
   }
 
   /** Appends what came of an event that was read: see {@link Producer.respond}. */
@@ -141,15 +138,16 @@ export class FlotillaClient implements AsyncDisposable {
   }
 
   /**
-   * What the events at and below a namespace come to: `evolve` makes a new state of the one before it and an event. Its
-   * `change` appends what a decision makes of the state, unless others have changed that in the meantime.
+   * What events come to, those at and below a namespace or those that globs select: `evolve` makes a new state of the
+   * one before it and an event. Its `change` appends what a decision makes of the state, unless others have changed
+   * that in the meantime.
    */
   aggregate<State>(
-    namespace: string,
+    of: AggregateScope,
     initial: State,
     evolve: Evolve<State, Event>,
   ): Aggregate<State, Event, EventInput> {
-    return new Aggregate(this, AS_IT_IS, { namespace, initial, evolve });
+    return new Aggregate(this, AS_IT_IS, { of, initial, evolve });
   }
 
   /**
@@ -181,14 +179,24 @@ export class FlotillaClient implements AsyncDisposable {
     return channelsOf(this.context, options);
   }
 
+  /** A webhook of the stream. Nothing happens before one of its methods is called. */
+  webhook(name: string): Webhook {
+    return new Webhook(this.context, name);
+  }
+
+  /** All webhooks of the stream, by name. */
+  webhooks(options: CallOptions = {}): Promise<WebhookInfo[]> {
+    return webhooksOf(this.context, options);
+  }
+
   /** Whether as much waits for receipts as should. */
   get writable(): boolean {
     return this.producer.writable;
   }
 
   /** Undefined where {@link writable}; else a promise of that. */
-  drained(): Promise<void> | undefined {
-    return this.producer.drained();
+  drained(options?: CallOptions): Promise<void> | undefined {
+    return this.producer.drained(options);
   }
 
   /**
@@ -239,6 +247,14 @@ export class FlotillaClient implements AsyncDisposable {
   }
 
   /**
+   * Makes a new stream of a copy, with the same ids, times and groups. Resolves when most of its replicas have all of
+   * it; nobody can read it before. Rejects with ALREADY_EXISTS, and with OUTCOME_UNKNOWN where it may be there by now.
+   */
+  restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
+    return restoreLog(this.context, name, copy, options);
+  }
+
+  /**
    * The namespaces that a glob matches, ascending by bytes, with what the stream holds of each; as one node knows it.
    */
   async *namespaces(glob?: string, options: NamespacesOptions = {}): AsyncGenerator<NamespaceSummary, void, undefined> {
@@ -255,7 +271,7 @@ export class FlotillaClient implements AsyncDisposable {
       { localOnly: false },
       { isRead: true, signal: signalOf(options) },
     );
-    this.learn(nodes);
+    this.members.learn(nodes);
     return nodes.map(nodeStatusFrom);
   }
 
@@ -265,10 +281,7 @@ export class FlotillaClient implements AsyncDisposable {
    * clusters could come of it.
    */
   async formCluster(without: readonly string[], options: CallOptions = {}): Promise<number[]> {
-    checkTexts(without, 'without');
-    const request = { withoutAddresses: [...without] };
-    const { voters } = await askInTurn(this.context, CLUSTER, 'formCluster', request, { signal: signalOf(options) });
-    return voters;
+    return await formCluster(this.context, without, options);
   }
 
   /**
@@ -276,10 +289,7 @@ export class FlotillaClient implements AsyncDisposable {
    * where they could not go on.
    */
   async removeMember(actor: number, options: CallOptions = {}): Promise<number[]> {
-    checkActor(actor, 'actor');
-    const request = { actorId: actor };
-    const { voters } = await askInTurn(this.context, CLUSTER, 'removeMember', request, { signal: signalOf(options) });
-    return voters;
+    return await removeMember(this.context, actor, options);
   }
 
   /**
@@ -287,12 +297,29 @@ export class FlotillaClient implements AsyncDisposable {
    * known.
    */
   async transferLeadership(actor = 0, options: CallOptions = {}): Promise<number | undefined> {
-    checkActor(actor, 'actor', 0);
-    const request = { actorId: actor };
-    const { leaderActorId } = await askInTurn(this.context, CLUSTER, 'transferLeadership', request, {
-      signal: signalOf(options),
-    });
-    return leaderActorId === 0 ? undefined : leaderActorId;
+    return await transferLeadership(this.context, actor, options);
+  }
+
+  /**
+   * Has a member lead nothing until {@link endDrain}, as before maintenance; its replicas stay. Resolves when it leads
+   * nothing, with the names of those streams that it goes on leading because no other member that may has a replica.
+   * Rejects with QUORUM_AT_RISK where no other member could lead, and with OUTCOME_UNKNOWN where it takes too long.
+   */
+  async drainMember(actor: number, options: CallOptions = {}): Promise<string[]> {
+    return await drainMember(this.context, { actorId: actor, end: false }, options);
+  }
+
+  /** The member may lead again, and gets its share of that. */
+  async endDrain(actor: number, options: CallOptions = {}): Promise<void> {
+    await drainMember(this.context, { actorId: actor, end: true }, options);
+  }
+
+  /**
+   * Gives the members an even share of the streams, and of leading them. Resolves with what moves from then on; with
+   * `dryRun` nothing does.
+   */
+  async balanceStreams(options: BalanceOptions & CallOptions = {}): Promise<StreamMove[]> {
+    return await balanceStreams(this.context, options);
   }
 
   /**
@@ -306,8 +333,7 @@ export class FlotillaClient implements AsyncDisposable {
 
   /** All streams of the cluster, in the order in which they were made. */
   async streams(options: CallOptions = {}): Promise<StreamSummary[]> {
-    const asked = { isRead: true, signal: signalOf(options) };
-    return (await askInTurn(this.context, STREAM, 'listStreams', {}, asked)).streams;
+    return await listStreams(this.context, options);
   }
 
   /**
@@ -315,9 +341,7 @@ export class FlotillaClient implements AsyncDisposable {
    * none of that name.
    */
   async deleteStream(name: string, options: CallOptions = {}): Promise<void> {
-    checkText(name, 'name');
-    checkStreamName(name, 'name');
-    await askInTurn(this.context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
+    await deleteStream(this.context, name, options);
   }
 
   /** The stream, as one of the nodes knows it. */
@@ -344,7 +368,7 @@ export class FlotillaClient implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.closing.abort();
-    await Promise.all([...this.producers].map((producer) => producer.close()));
+    await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -360,33 +384,4 @@ export class FlotillaClient implements AsyncDisposable {
   private batches(options: ReadOptions, stop?: AbortSignal): AsyncGenerator<Event[], void, undefined> {
     return readInTurn(this.context, () => new EventRead(this.context.stream, options), stop);
   }
-
-  /** Hears of the other members, for when this one goes away. */
-  private async learnMembers(address: string): Promise<void> {
-    if (performance.now() < this.learnAgainMs) return;
-    this.learnAgainMs = performance.now() + LEARN_PERIOD_MS;
-    const { cluster, closing } = this.context;
-    const client = new RpcClient(CLUSTER, address, { cluster });
-    try {
-      const call = { timeoutMs: LIMITS.clientOverdueMs, signal: closing };
-      this.learn((await client.unary('getStatus', { localOnly: false }, call)).nodes);
-    } catch {
-      // The addresses that are known must do; the next connection asks again.
-      this.learnAgainMs = 0;
-    } finally {
-      client.close();
-    }
-  }
-
-  private learn(nodes: readonly proto.NodeStatus[]): void {
-    for (const { address } of nodes) this.context.hosts.learn(address);
-  }
-}
-
-/** New members are heard of with a connection that is made this long after the last. */
-const LEARN_PERIOD_MS = 10_000;
-
-function positive(value: number, option: string): number {
-  if (Number.isSafeInteger(value) && value > 0) return value;
-  throw invalidArgument(`${option}: ${String(value)} is not a whole number above 0`);
 }

@@ -1,17 +1,26 @@
-export { type ErrorCode, FlotillaError } from '../base/index.js';
-export type { EventJson } from '../wire/index.js';
+export { type Action, type ErrorCode, FlotillaError, type Permission } from '../base/index.js';
+export type { EventJson, NonDurableEventJson } from '../wire/index.js';
+export {
+  Access,
+  type AccessOptions,
+  type AccountInfo,
+  type NewApiKey,
+  type NewToken,
+  type RotationOptions,
+  type TokenOptions,
+} from './access.js';
 export type {
   EventSchema,
   NewStreamOptions,
-  NodeStatus,
   StreamChanges,
   StreamInfo,
   StreamSettings,
   StreamSummary,
 } from './admin.js';
-export { Aggregate, type Evolve } from './aggregate.js';
+export { Aggregate, type AggregateScope, type Evolve } from './aggregate.js';
 export { Channel, type ChannelInfo } from './channel.js';
-export { type ClientOptions, FlotillaClient } from './client.js';
+export { FlotillaClient } from './client.js';
+export type { ClientOptions } from './client-options.js';
 export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
 export { ConsumerGroup, type RunOptions } from './groups/consumer-group.js';
@@ -20,6 +29,7 @@ export type { LoopOptions } from './groups/delivery-loop.js';
 export type { GroupInfo, GroupMember } from './groups/group-info.js';
 export type { GroupOptions, GroupStart } from './groups/group-options.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './groups/parked-events.js';
+export type { BalanceOptions, NodeStatus, StreamMove } from './members.js';
 export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.js';
 export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
@@ -29,8 +39,17 @@ export type { ReadOptions, ReadStarted } from './read/event-read.js';
 export type { LogOptions, LogPart, LogStart } from './read/log-read.js';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
+export type { LogCopy, RestoreLogOptions } from './restore-log.js';
 export { defineEvents, EventDefinitions, type EventOf, type InputOf } from './typed/event-definitions.js';
 export type { EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
 export type { StandardSchema } from './typed/standard-schema.js';
 export { TypedClient } from './typed/typed-client.js';
 export { TypedEvents } from './typed/typed-events.js';
+export {
+  type SecretOptions,
+  Webhook,
+  type WebhookAttempt,
+  type WebhookChanges,
+  type WebhookInfo,
+  type WebhookOptions,
+} from './webhook.js';

@@ -1,9 +1,16 @@
 import { type ActorId, LIMITS, type Member, type Seat, sameSeat } from '../base/index.js';
 import type { Clock, Logger } from '../group/index.js';
-import { type ClusterCommand, type ClusterState, clusterCommand, type Founding } from '../machine/cluster/index.js';
+import {
+  type ClusterCommand,
+  type ClusterState,
+  clusterCommand,
+  type Founding,
+  standingOf,
+  successorsOf,
+} from '../machine/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
-import type { Cluster } from './cluster.js';
+import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { knowsMembersOf, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 /** What a member says of itself, as its process runs now. */
@@ -29,8 +36,8 @@ export interface ClusterReconcilerOptions {
 /**
  * Brings the cluster's state, while this node leads group 0, in line with what is: founds it, notes where the members
  * are and which version all of them speak, and forgets a member that no configuration names any more; a leader that is
- * to leave hands over first. Each member tells those that it dials; the leader puts it into the log, from which all
- * others, and the clients, have it.
+ * to leave, or to lead nothing, hands over first. Each member tells those that it dials; the leader puts it into the
+ * log, from which all others, and the clients, have it.
  */
 export class ClusterReconciler extends LeaderLoop {
   private readonly options: ClusterReconcilerOptions;
@@ -42,8 +49,9 @@ export class ClusterReconciler extends LeaderLoop {
 
   protected override async step(): Promise<StepOutcome> {
     const { cluster, groups, founding, self, clock, logger } = this.options;
-    if (cluster.state.members.some((member) => sameSeat(member, self) && member.isLeaving))
-      return await this.handOver();
+    const { successor } = this;
+    if (successor !== undefined) await cluster.group.handOver(LIMITS.transferMs, successor.actor);
+    if (successor !== undefined || this.isLeaving) return 'later';
     let command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
     if (command?.kind === 'member-left') {
       // A group that this node lags behind in may have taken it in just before it was to leave.
@@ -70,16 +78,28 @@ export class ClusterReconciler extends LeaderLoop {
     return nextCommand(self.actor, cluster.state, configurations, [self, ...others()]);
   }
 
-  /** A node that leaves might never hear that a group has committed that: another leader has to take it out. */
-  private async handOver(): Promise<StepOutcome> {
-    const { cluster, others } = this.options;
+  private get isLeaving(): boolean {
+    const { cluster, self } = this.options;
+    return cluster.state.members.some((member) => sameSeat(member, self) && member.isLeaving);
+  }
+
+  /**
+   * The member that is to lead the cluster instead. A node that leaves might never hear that a group has committed
+   * that: another leader has to take it out.
+   */
+  private get successor(): Member | undefined {
+    const { cluster, self, others } = this.options;
+    const { members } = cluster.state;
+    const candidates = this.isLeaving
+      ? standingOf(members).staying
+      : successorsOf(cluster.state, CLUSTER_GROUP, self.actor);
     const { voters } = cluster.group.membership;
-    const staying = cluster.state.members.filter(
-      ({ actor, isLeaving }) => isLeaving !== true && voters.includes(actor),
+    return members.find(
+      (member) =>
+        candidates.includes(member.actor) &&
+        voters.includes(member.actor) &&
+        others().some((other) => sameSeat(other, member)),
     );
-    const successor = staying.find((member) => others().some((other) => sameSeat(other, member)));
-    if (successor !== undefined) await cluster.group.handOver(LIMITS.transferMs, successor.actor);
-    return 'later';
   }
 }
 

@@ -11,15 +11,21 @@ import {
 } from '../base/index.js';
 import type { Clock, Group, MachineOptions } from '../group/index.js';
 import {
+  type ApiKey,
   type CatalogueEntry,
   CLUSTER_KIND,
   type ClusterCommand,
   type ClusterMachine,
   type ClusterState,
   clusterCommand,
+  type DrainedMember,
   leavingCommand,
   memberCommand,
+  type NewPassword,
+  type NewSecret,
   type NewStream,
+  type RestoredStream,
+  type User,
 } from '../machine/cluster/index.js';
 
 /** The group of the cluster's own state: it is on every member. */
@@ -120,6 +126,57 @@ export class Cluster {
    */
   async deleteStream(group: GroupId): Promise<void> {
     await this.group.execute(clusterCommand('stream-deleted', this.group.self, { group }));
+  }
+
+  /**
+   * Says on the leader what has become of a stream that was being restored. Rejects with NOT_FOUND where it is not
+   * being restored any more, and as `Group.execute` does.
+   */
+  async endRestore(restored: RestoredStream): Promise<void> {
+    await this.group.execute(clusterCommand('stream-restored', this.group.self, restored));
+  }
+
+  /** Has a member lead nothing, or lets it lead again, on the leader. Rejects as `Group.execute` does. */
+  async drain(member: DrainedMember): Promise<void> {
+    await this.group.execute(clusterCommand('member-drained', this.group.self, member));
+  }
+
+  /** Gives the members an even share of the streams, on the leader. Rejects as `Group.execute` does. */
+  async balance(): Promise<void> {
+    await this.group.execute(clusterCommand('balance', this.group.self, {}));
+  }
+
+  /** Makes an API key, on the leader. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and as `Group.execute` does. */
+  async createApiKey(apiKey: ApiKey): Promise<void> {
+    await this.group.execute(clusterCommand('api-key', this.group.self, apiKey));
+  }
+
+  /** Gives one another secret, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  async rotateApiKey(secret: NewSecret): Promise<void> {
+    await this.group.execute(clusterCommand('api-key-secret', this.group.self, secret));
+  }
+
+  /** Revokes one, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  async revokeApiKey(name: string): Promise<void> {
+    await this.group.execute(clusterCommand('api-key-revoked', this.group.self, { name }));
+  }
+
+  /** Makes a user, on the leader. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and as `Group.execute` does. */
+  async createUser(user: User): Promise<void> {
+    await this.group.execute(clusterCommand('user', this.group.self, user));
+  }
+
+  /**
+   * Gives one another password, on the leader. Rejects with NOT_FOUND, with UNAUTHENTICATED where it replaces one that
+   * is not in force any more, and as `Group.execute` does.
+   */
+  async setPassword(password: NewPassword): Promise<void> {
+    await this.group.execute(clusterCommand('user-password', this.group.self, password));
+  }
+
+  /** Deletes one, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  async deleteUser(name: string): Promise<void> {
+    await this.group.execute(clusterCommand('user-deleted', this.group.self, { name }));
   }
 
   private async hasLeft(seat: Seat, signal: AbortSignal): Promise<void> {

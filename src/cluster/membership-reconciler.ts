@@ -15,15 +15,29 @@ export interface MembershipReconcilerOptions {
   };
   /** Whether this node's link to this very node is open. */
   readonly isLinked: (seat: Seat) => boolean;
+  /** Shared by the groups of this node. */
+  readonly copying: Copying;
   /** The groups that a node leaves before this one; absent: it waits for none. */
   readonly leftBefore?: () => readonly StreamGroup[];
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+/** Streams that this node, as their leader, copies to new replicas: so many at a time, and the others wait. */
+export class Copying {
+  private readonly admitted = new Set<{ readonly isCopying: boolean }>();
+
+  admits(stream: { readonly isCopying: boolean }): boolean {
+    for (const each of this.admitted) if (!each.isCopying) this.admitted.delete(each);
+    if (this.admitted.size < LIMITS.streamsCopied) this.admitted.add(stream);
+    return this.admitted.has(stream);
+  }
+}
+
 /**
  * Brings the configuration of one group, while this node leads it, in line with the members of the cluster: a node that
- * was taken in becomes a learner, which consensus makes a voter once it has caught up, and a node that leaves goes.
+ * was taken in becomes a learner, which consensus makes a voter once it has caught up, and a node that leaves goes. A
+ * replica of a stream that moves goes only when those that are to stay vote: there are never fewer than before.
  */
 export class MembershipReconciler extends LeaderLoop {
   private readonly options: MembershipReconcilerOptions;
@@ -34,8 +48,9 @@ export class MembershipReconciler extends LeaderLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { group, cluster, leftBefore = () => [], clock } = this.options;
+    const { group, cluster, leftBefore = () => [], clock, copying } = this.options;
     if (this.changes.length === 0) return 'nothing';
+    if (this.isCopying && !copying.admits(this)) return 'later';
     // This node may lag behind in what it knows of the cluster: it must not take out a member that it has not heard of.
     await cluster.group.confirmReadIndex();
     const mayRemove = this.changes.some(({ to }) => to === 'removed') && (await knowsMembersOf(leftBefore(), clock));
@@ -46,6 +61,23 @@ export class MembershipReconciler extends LeaderLoop {
     const { seat, to } = next;
     await group.members.change([{ actor: seat.actor, to }], to === 'removed' ? [] : [seat]);
     return 'done';
+  }
+
+  /** A replica of a stream is to be made, or does not vote yet, and its node can be reached. */
+  get isCopying(): boolean {
+    const { group, isLinked } = this.options;
+    if (this.ended.aborted || group.role !== 'leader') return false;
+    const { voters } = group.membership;
+    return this.places.some((seat) => !voters.includes(seat.actor) && isLinked(seat));
+  }
+
+  /** Where the stream's replicas are to be; none for a group that is on every member. */
+  private get places(): readonly Seat[] {
+    const { group, cluster } = this.options;
+    const { placement } = streamOf(cluster.state, group.id) ?? {};
+    return placement === undefined
+      ? []
+      : cluster.state.members.filter(({ actor }) => placement.replicas.includes(actor));
   }
 
   private get changes(): readonly SeatChange[] {
@@ -73,9 +105,13 @@ export class MembershipReconciler extends LeaderLoop {
   }
 
   private mayLeave(seat: Seat): boolean {
-    const { group, leftBefore } = this.options;
+    const { group, leftBefore, cluster } = this.options;
+    const { voters } = group.membership;
     // The last voter stays until another one has caught up.
-    if (group.membership.voters.every((actor) => actor === seat.actor)) return false;
+    if (voters.every((actor) => actor === seat.actor)) return false;
+    // One whose place another node has taken will never speak again.
+    const isThere = cluster.state.members.some((member) => sameSeat(member, seat));
+    if (isThere && this.places.some(({ actor }) => !voters.includes(actor))) return false;
     if (leftBefore === undefined) return true;
     // This node itself goes by another leader: it might never hear that a group which it has left has committed that.
     // A configuration that names the seat may stand in a log and not be committed yet.

@@ -16,13 +16,18 @@ export async function knowsMembersOf(
   const isIn = ({ self, membership }: (typeof groups)[number]): boolean =>
     membership.members.some(({ actor }) => actor === self);
   if (!groups.every(isIn)) return false;
-  return await new Promise((resolve, reject) => {
+  return await isTrueInTime(clock, async () => {
+    await Promise.all(groups.map((group) => group.confirmReadIndex()));
+    return groups.every(isIn);
+  });
+}
+
+/** The answer to a question; false where it does not come in time, or fails: it is asked again later. */
+export function isTrueInTime(clock: Clock, ask: () => Promise<boolean>): Promise<boolean> {
+  return new Promise((resolve, reject) => {
     const timer = clock.after(LIMITS.readIndexTimeoutMs, () => resolve(false));
-    Promise.all(groups.map((group) => group.confirmReadIndex()))
-      .then(
-        () => resolve(groups.every(isIn)),
-        (error: unknown) => (error instanceof FlotillaError ? resolve(false) : reject(error)),
-      )
+    ask()
+      .then(resolve, (error: unknown) => (error instanceof FlotillaError ? resolve(false) : reject(error)))
       .finally(() => timer.cancel());
   });
 }
@@ -54,6 +59,10 @@ export abstract class ReconcilingLoop {
   /** Whether it is for this node to do it now. */
   protected get isInCharge(): boolean {
     return true;
+  }
+
+  protected get retryMs(): number {
+    return LIMITS.memberRetryMs;
   }
 
   protected get ended(): AbortSignal {
@@ -109,7 +118,7 @@ export abstract class ReconcilingLoop {
 
   private planRetry(): void {
     this.retry?.cancel();
-    if (!this.ended.aborted) this.retry = this.loop.clock.after(LIMITS.memberRetryMs, () => this.check());
+    if (!this.ended.aborted) this.retry = this.loop.clock.after(this.retryMs, () => this.check());
   }
 }
 

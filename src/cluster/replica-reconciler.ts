@@ -14,16 +14,21 @@ export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
   readonly self: Seat;
   readonly storage: GroupFolder;
-  /** The group is stored: takes part in it. */
+  /** The group is stored: takes part in it, unless it does so already. */
   readonly begin: (group: GroupId) => void;
   /** Takes part in it no more: it is about to go from the disk. */
   readonly end: (group: GroupId) => void;
+  /** Whether this node still hears of a leader of the stream, or leads it. */
+  readonly takesPart: (group: GroupId) => boolean;
+  /** Whether the committed configuration of a stream names this node no more, as one that has it says. */
+  readonly isLetGo: (stream: CatalogueEntry) => Promise<boolean>;
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * Makes the replicas that the catalogue gives this node, and removes those of streams that were deleted, also while it
- * was away. Each step can be repeated after a crash: a group is on the disk whole, or not at all.
+ * Makes the replicas that the catalogue gives this node, and removes those of streams that were deleted or have moved
+ * away, also while it was not there. Each step can be repeated after a crash: a group is on the disk whole, or not at
+ * all.
  */
 export class ReplicaReconciler extends ReconcilingLoop {
   private readonly options: ReplicaReconcilerOptions;
@@ -34,14 +39,17 @@ export class ReplicaReconciler extends ReconcilingLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { cluster, storage, onFatal } = this.options;
+    const { cluster, storage, isLetGo, begin, onFatal } = this.options;
     try {
       for (const group of leftOver(cluster.state, storage.groups())) await this.remove(group);
-      if (this.missing.length === 0) return 'nothing';
+      for (const { group } of this.stored) begin(group);
+      if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // This node may lag behind: a stream that was deleted must not begin anew.
       await cluster.group.confirmReadIndex();
-      for (const entry of this.missing) await this.make(entry);
-      return 'done';
+      const made = await Promise.allSettled(this.missing.map((entry) => this.make(entry)));
+      for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
+      for (const entry of this.abandoned) if (await isLetGo(entry)) await this.remove(entry.group);
+      return this.movedAway.length === 0 ? 'done' : 'later';
     } catch (error) {
       if (error instanceof FlotillaError) throw error;
       onFatal(error);
@@ -52,7 +60,27 @@ export class ReplicaReconciler extends ReconcilingLoop {
   private get missing(): readonly CatalogueEntry[] {
     const { cluster, storage, self } = this.options;
     const stored = new Set(storage.groups());
-    return cluster.state.streams.filter((entry) => !stored.has(entry.group) && isHeldBy(entry, self.actor));
+    return cluster.state.streams.filter(
+      (entry) => !stored.has(entry.group) && isHeldBy(entry, self.actor) && entry.restoredBy === undefined,
+    );
+  }
+
+  /** Also those that this node has restored, from the moment on at which they can be used. */
+  private get stored(): readonly CatalogueEntry[] {
+    const { cluster, storage } = this.options;
+    const stored = new Set(storage.groups());
+    return cluster.state.streams.filter(({ group, restoredBy }) => stored.has(group) && restoredBy === undefined);
+  }
+
+  private get movedAway(): readonly CatalogueEntry[] {
+    const { cluster, storage, self } = this.options;
+    const stored = new Set(storage.groups());
+    return cluster.state.streams.filter((entry) => stored.has(entry.group) && !isHeldBy(entry, self.actor));
+  }
+
+  /** Of those that have moved away, the ones that the others may do without by now. */
+  private get abandoned(): readonly CatalogueEntry[] {
+    return this.movedAway.filter(({ group }) => !this.options.takesPart(group));
   }
 
   private async make({ group, incarnation, placement }: CatalogueEntry): Promise<void> {
@@ -61,7 +89,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
       group,
       incarnation,
       machine: STREAM_KIND.name,
-      membership: membershipFor(self, placement?.founders ?? []),
+      membership: membershipFor(self, placement),
     });
     begin(group);
   }
@@ -84,7 +112,8 @@ export function leftOver(state: ClusterState, stored: readonly GroupId[]): Group
 }
 
 /** Before the first record; whoever comes later than the founders learns the members from the log. */
-function membershipFor(self: Seat, founders: readonly Seat[]): Membership {
-  if (!founders.some((seat) => sameSeat(seat, self))) return NO_MEMBERS;
+function membershipFor(self: Seat, placement: CatalogueEntry['placement']): Membership {
+  const { founders = [], later = [] } = placement ?? {};
+  if (later.includes(self.actor) || !founders.some((seat) => sameSeat(seat, self))) return NO_MEMBERS;
   return { voters: founders.map(({ actor }) => actor), outgoing: [], learners: [], members: founders };
 }

@@ -1,7 +1,7 @@
 import type { ActorId, GroupId, Member, Seat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../group/index.js';
-import { CLUSTER_KIND, isHeldBy, streamOf } from '../machine/cluster/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import {
   DEFAULT_GROUP,
@@ -12,10 +12,12 @@ import {
   StreamHost,
   type StreamStorage,
 } from '../stream/index.js';
+import { AwayReconciler } from './away-reconciler.js';
 import { CLUSTER_GROUP, Cluster, ON_CLUSTER_GROUP } from './cluster.js';
 import { ClusterReconciler, type Speaker } from './cluster-reconciler.js';
-import { MembershipReconciler, names } from './membership-reconciler.js';
-import { knowsMembersOf, type ReconcilingLoop } from './reconciling-loop.js';
+import { LeaderReconciler } from './leader-reconciler.js';
+import { Copying, MembershipReconciler, names } from './membership-reconciler.js';
+import { isTrueInTime, knowsMembersOf, type ReconcilingLoop } from './reconciling-loop.js';
 import { ReplicaReconciler } from './replica-reconciler.js';
 
 /** The kinds of state machine that a node's groups run, by the names that stand in their files. */
@@ -48,15 +50,19 @@ export interface ReconcilingOptions {
      * Asks a member for {@link Replication.hasLetGo}. Absent: every stream is on every node, and nobody has to be
      * asked.
      */
-    hasLetGo?(actor: ActorId, seat: Seat): Promise<boolean>;
+    hasLetGo?(actor: ActorId, seat: Seat, group?: GroupId): Promise<boolean>;
   };
+  /** How long a member is gone before others get its replicas; absent: they never do. */
+  readonly replaceAfterMs?: number | undefined;
   readonly logger: Logger;
 }
 
 /** What brings the groups of a node in line with the cluster, and the cluster with its members. */
 interface Reconcilers {
   readonly cluster: ClusterReconciler;
+  readonly away: AwayReconciler;
   readonly replicas: ReplicaReconciler;
+  readonly leaders: LeaderReconciler;
   /** Of each group that the node has. */
   readonly memberships: Map<GroupId, MembershipReconciler>;
   readonly membershipOf: (group: StreamGroup) => MembershipReconciler;
@@ -80,7 +86,10 @@ export class Replication {
     this.cluster = new Cluster({ group: this.groups.add(hosted(CLUSTER_GROUP), ON_CLUSTER_GROUP), clock });
     this.streams = new StreamHost({ ...options, groups: this.groups });
     // Nothing in the catalogue is needed for them: without a leader of the cluster streams go on.
-    for (const group of storage.groups()) if (group !== CLUSTER_GROUP) this.streams.add(this.hostedStream(group));
+    for (const group of storage.groups()) {
+      const isUnfinished = streamOf(this.cluster.state, group)?.restoredBy !== undefined;
+      if (group !== CLUSTER_GROUP && !isUnfinished) this.streams.add(this.hostedStream(group));
+    }
   }
 
   /** Takes part in all groups from now on. */
@@ -99,7 +108,9 @@ export class Replication {
     for (const { group } of streams.all) reconcilers.memberships.set(group.id, reconcilers.membershipOf(group));
     cluster.onChange(() => {
       this.peerCalled();
+      reconcilers.away.check();
       reconcilers.replicas.check();
+      reconcilers.leaders.check();
       for (const membership of reconcilers.memberships.values()) membership.check();
     });
     for (const reconciler of this.allReconcilers) reconciler.start();
@@ -129,17 +140,42 @@ export class Replication {
   }
 
   /**
-   * Whether this node has all the groups that it is to have, with their latest members, and none of them names a member
-   * that leaves.
+   * Whether this node has all the groups that it is to have, with their latest members, and none of them names another
+   * node any more; `only`: whether that holds for this group.
    */
-  async hasLetGo(seat: Seat): Promise<boolean> {
-    await this.catchUp();
+  async hasLetGo(seat: Seat, only?: GroupId): Promise<boolean> {
+    // Nodes that ask each other about one group must not wait for each other's questions to end.
+    if (only === undefined) await this.catchUp();
     const { cluster, streams } = this;
     const { self, clock } = this.options;
-    const isHere = cluster.state.streams.every((entry) => !isHeldBy(entry, self.actor) || streams.get(entry.group));
-    const groups = [...streams.all].map(({ group }) => group);
+    const asked = cluster.state.streams.filter(
+      (entry) => isHeldBy(entry, self.actor) && (only === undefined || entry.group === only),
+    );
+    const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
+    const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
     if (!isHere || !(await knowsMembersOf(groups, clock))) return false;
     return !groups.some(({ membership, members }) => names(membership, seat) || names(members.committed, seat));
+  }
+
+  private takesPart(group: GroupId): boolean {
+    const here = this.streams.get(group)?.group;
+    return here?.leader !== undefined && !here.members.hasLeft;
+  }
+
+  /** Whether the others do without this node's replica of a stream, as one of them says. */
+  private async isDispensable(
+    { group, placement }: CatalogueEntry,
+    links: ReconcilingOptions['links'],
+  ): Promise<boolean> {
+    const holders = this.cluster.state.members.filter(({ actor }) => placement?.replicas.includes(actor));
+    const holder = holders.find((member) => links.isLinkedWith(member));
+    const here = this.streams.get(group)?.group;
+    if (holder === undefined || here === undefined) return false;
+    const { index, checksum } = here.tail;
+    const { self, clock } = this.options;
+    const isLetGo = await isTrueInTime(clock, async () => (await links.hasLetGo?.(holder.actor, self, group)) === true);
+    // Where the stream has come back to this node meanwhile, it may have acknowledged records again.
+    return isLetGo && here.tail.index === index && here.tail.checksum === checksum && !this.takesPart(group);
   }
 
   /** Of the streams that this node does not have, each is answered for by one that has it. */
@@ -164,15 +200,16 @@ export class Replication {
 
   private get allReconcilers(): readonly ReconcilingLoop[] {
     if (this.reconcilers === undefined) return [];
-    const { cluster, replicas, memberships } = this.reconcilers;
-    return [cluster, ...memberships.values(), replicas];
+    const { cluster, away, replicas, leaders, memberships } = this.reconcilers;
+    return [cluster, away, ...memberships.values(), replicas, leaders];
   }
 
   private reconcilersOf(options: ReconcilingOptions): Reconcilers {
-    const { founding, links, logger } = options;
+    const { founding, links, replaceAfterMs, logger } = options;
     const { cluster, streams } = this;
     const { self, clock, storage, onFatal } = this.options;
-    const shared = { cluster, clock, logger, isLinked: (seat: Seat) => links.isLinkedWith(seat) };
+    const isLinked = (seat: Seat): boolean => links.isLinkedWith(seat);
+    const shared = { cluster, clock, logger, copying: new Copying(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
     const founded = groups()
       .filter(({ id }) => id === DEFAULT_GROUP)
@@ -186,14 +223,18 @@ export class Replication {
         others: () => links.callers(),
         isLetGo: (seat) => this.isLetGoElsewhere(seat, options),
       }),
+      away: new AwayReconciler({ ...shared, replaceAfterMs }),
       replicas: new ReplicaReconciler({
         ...shared,
         self,
         storage,
         begin: (group) => this.begin(group),
         end: (group) => this.end(group),
+        takesPart: (group) => this.takesPart(group),
+        isLetGo: (entry) => this.isDispensable(entry, links),
         onFatal,
       }),
+      leaders: new LeaderReconciler({ ...shared, self, groups }),
       memberships: new Map([
         [CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, leftBefore: groups })],
       ]),
@@ -202,6 +243,7 @@ export class Replication {
   }
 
   private begin(group: GroupId): void {
+    if (this.streams.get(group) !== undefined) return;
     const stream = this.streams.add(this.hostedStream(group));
     const membership = this.reconcilers?.membershipOf(stream.group);
     if (membership === undefined) return;

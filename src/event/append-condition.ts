@@ -18,6 +18,8 @@ export interface ConditionTerms {
 export interface AppendCondition {
   readonly terms: ConditionTerms;
   readonly namespaces: NamespaceFilter;
+  /** What it takes to hold one character of a name against its patterns, about. */
+  readonly steps: number;
   /** Any of these; empty: all. */
   readonly types: readonly string[];
   /** Counter of the event behind which they come; 0: wherever they are. */
@@ -54,6 +56,7 @@ function compileCondition(terms: ConditionTerms, field: string): AppendCondition
   return {
     terms,
     namespaces: compileNamespaces({ globs, exclude }, `${field}.`),
+    steps: [...globs, ...exclude].reduce((sum, { length }) => sum + 1 + length / 32, 0),
     types,
     afterCounter: after?.counter ?? 0,
   };

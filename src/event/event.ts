@@ -64,6 +64,9 @@ export interface Event extends Required<NewEvent> {
   readonly timestampMs: number;
 }
 
+/** An event that is not stored: it has no place in its stream. */
+export type NonDurableEvent = Omit<Event, 'id'>;
+
 /** What an operator may set. */
 export interface EventLimits {
   /** Data of one event. */
@@ -72,10 +75,11 @@ export interface EventLimits {
 
 /**
  * Throws unless a producer may append this event: INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for its data. `field` is what
- * the caller calls the event, such as `events[3]`. A parent id is well formed by its type.
+ * the caller calls the event, such as `events[3]`. A parent id is well formed by its type. What becomes of an event
+ * without a namespace is for its stream to say.
  */
 export function checkNewEvent(event: NewEvent, limits: EventLimits, field: string): void {
-  checkNamespace(event.namespace, `${field}.namespace`);
+  if (event.namespace !== '') checkNamespace(event.namespace, `${field}.namespace`);
   checkDataSize(event.data.byteLength, limits, field);
   checkAttributes(event, field);
 }
@@ -112,5 +116,12 @@ function textLength(text: string, field: string, part: string): number {
   if (bytes === undefined)
     throw invalidArgument(`${field}.${part}: it holds a lone surrogate, which is not Unicode text`);
   if (text.includes('\0')) throw invalidArgument(`${field}.${part}: it holds a NUL character`);
+  return bytes;
+}
+
+/** What an event's texts and data take, about. */
+export function sizeOf({ data, namespace, type = '', contentType = '', metadata }: NewEvent): number {
+  let bytes = data.byteLength + namespace.length + type.length + contentType.length;
+  for (const [key, value] of metadata ?? []) bytes += key.length + value.length;
   return bytes;
 }

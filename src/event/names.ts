@@ -48,6 +48,27 @@ function tooLong(namespace: string): string {
   return `${excerpt(namespace)} is longer than ${LIMITS.namespaceBytes} bytes`;
 }
 
+/**
+ * The paths that a namespace is below, as `/a/` and `/a/b/` of `/a/b/c`: those by which it is found. Of a deep one only
+ * the first, for there may be hundreds, each nearly as long as the name.
+ */
+export function* indexedPathsOf(namespace: string): Generator<string, void, void> {
+  let paths = 0;
+  for (
+    let end = namespace.indexOf('/');
+    end !== -1 && paths < LIMITS.indexedPaths;
+    end = namespace.indexOf('/', end + 1)
+  ) {
+    paths++;
+    yield namespace.slice(0, end + 1);
+  }
+}
+
+/** The longest of these for all namespaces that begin with a text; empty: they share none. */
+export function indexedPathOf(prefix: string): string {
+  return [...indexedPathsOf(prefix)].at(-1) ?? '';
+}
+
 /** The stream that always exists. */
 export const DEFAULT_STREAM = 'default';
 
@@ -69,6 +90,11 @@ export function checkGroupName(name: string, field: string): void {
 /** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name a channel. */
 export function checkChannelName(name: string, field: string): void {
   checkName(name, LIMITS.channelNameLength, 'a channel name', field);
+}
+
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name an API key or a user. */
+export function checkAccountName(name: string, field: string): void {
+  checkName(name, LIMITS.accountNameLength, 'the name of an API key or a user', field);
 }
 
 function checkName(name: string, lengthMax: number, what: string, field: string): void {

@@ -41,6 +41,17 @@ function compileWithoutCase(pattern: string, field: string): NamespaceFilter {
   return { prefixes: [prefix], matches: (namespace) => matches(namespace.toLowerCase()) };
 }
 
+/** What both filters select. */
+export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): NamespaceFilter {
+  return {
+    prefixes: filter.prefixes.flatMap((one) =>
+      to.prefixes.flatMap((other) => (one.startsWith(other) ? [one] : other.startsWith(one) ? [other] : [])),
+    ),
+    names: (filter.names ?? to.names)?.filter((name) => filter.matches(name) && to.matches(name)),
+    matches: (namespace) => filter.matches(namespace) && to.matches(namespace),
+  };
+}
+
 /** Whether another prefix says all that this one does; of equal ones the first stays. */
 function isCovered(prefix: string, at: number, prefixes: readonly string[]): boolean {
   return prefixes.some(

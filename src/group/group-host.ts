@@ -2,6 +2,7 @@ import { type ActorId, type GroupId, LIMITS, type LogIndex, type Seat } from '..
 import type { Command, StateMachine } from '../machine/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
 import type { ClockMessage, LogRecord } from '../wire/index.js';
+import { Campaigns } from './campaigns.js';
 import { ClockWatch } from './clock-watch.js';
 import { Deadlines } from './deadlines.js';
 import { Group } from './group.js';
@@ -12,7 +13,8 @@ import { CLOCK_CHECKS, type ClockChecks, PeerClocks } from './peer-clocks.js';
 import type { GroupsEvents, GroupsTransport, LinkState, Logger } from './ports.js';
 import { CacheBudget } from './record-cache.js';
 
-export interface GroupHostOptions extends Omit<SharedOptions, 'cache' | 'clocks' | 'deadlines' | 'transport'> {
+export interface GroupHostOptions
+  extends Omit<SharedOptions, 'cache' | 'campaigns' | 'clocks' | 'deadlines' | 'transport'> {
   /** Bound of the hot tails of all groups, in memory together. */
   readonly cacheBytes: number;
   readonly transport: GroupsTransport;
@@ -41,6 +43,7 @@ export class GroupHost implements GroupsEvents {
   private readonly options: GroupHostOptions;
   readonly deadlines: Deadlines;
   private readonly cache: CacheBudget;
+  private readonly campaigns = new Campaigns();
   private readonly nodeHeartbeats: NodeHeartbeats;
   readonly clocks: PeerClocks;
   private readonly clockWatch: ClockWatch;
@@ -59,7 +62,7 @@ export class GroupHost implements GroupsEvents {
       clock,
       deadlines: this.deadlines,
       silenceMs: settings.electionTimeoutMs,
-      watched: () => new Set([...this.groups.values()].flatMap((group) => group.watchedPeers)),
+      watched: () => [...this.links.keys()].filter((peer) => this.isWatched(peer)),
       heartbeat: (to) => transport.heartbeat(to),
       onPresence: (peer, state) => {
         for (const group of this.groups.values()) group.onPresence(peer, state);
@@ -93,8 +96,8 @@ export class GroupHost implements GroupsEvents {
 
   /** Adds a group that is in the storage. It takes part from {@link start} on, or at once where that was called. */
   add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): Group<C, M> {
-    const { clocks, deadlines, cache, diskPressure } = this;
-    const node = { ...this.options, clocks, deadlines, cache, diskPressure };
+    const { clocks, deadlines, campaigns, cache, diskPressure } = this;
+    const node = { ...this.options, clocks, deadlines, campaigns, cache, diskPressure };
     const group = new Group<C, M>({ ...own, ...machine, node });
     this.groups.set(group.id, group);
     if (this.started) this.begin(group);
@@ -153,6 +156,12 @@ export class GroupHost implements GroupsEvents {
     const { requestId } = message;
     if (message.type === 'clock-answer') this.clocks.answered(from, requestId, message.utcMs);
     else transport.tellClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
+  }
+
+  /** Whether a group that has quiesced relies on this node. The first one says so, most often. */
+  private isWatched(peer: ActorId): boolean {
+    for (const group of this.groups.values()) if (group.watchedPeers.includes(peer)) return true;
+    return false;
   }
 
   async onFetch(id: GroupId, from: LogIndex, to: LogIndex): Promise<LogRecord[]> {

@@ -2,6 +2,7 @@ import type { ActorId, GroupId, Random } from '../base/index.js';
 import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
 import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
 import { AppliedState } from './applied-state.js';
+import type { Campaigns } from './campaigns.js';
 import type { Deadlines } from './deadlines.js';
 import { GroupTime } from './group-time.js';
 import { HotLog } from './hot-log.js';
@@ -32,6 +33,7 @@ export interface SharedOptions {
   readonly clock: Clock;
   readonly clocks: ClockReadings;
   readonly deadlines: Deadlines;
+  readonly campaigns: Campaigns;
   readonly random: Random;
   /** Called once, with the first failure that a group can't survive: the node must stop. */
   readonly onFatal: (error: unknown) => void;

@@ -1,7 +1,6 @@
 import {
   type ActorId,
   type Counter,
-  FlotillaError,
   type GroupId,
   type LogIndex,
   logIndex,
@@ -19,7 +18,7 @@ import type { GroupTime } from './group-time.js';
 import { LogCutter } from './log-cutter.js';
 import { Members, membershipOf } from './members.js';
 import type { LinkState } from './ports.js';
-import { nothingProposed } from './proposals.js';
+import { noLeader, nothingProposed } from './proposals.js';
 import { Proposer } from './proposer.js';
 import { Replicator } from './replicator.js';
 import { Snapshots } from './snapshots.js';
@@ -63,7 +62,7 @@ export class Group<C extends Command, M extends StateMachine> {
 
   constructor(options: GroupOptions<C, M>) {
     const parts = partsOf(options);
-    const { self, group, time, state, core, inbox, clock } = parts;
+    const { self, group, time, state, core, inbox, clock, campaigns } = parts;
     this.id = group;
     this.self = self;
     this.parts = parts;
@@ -74,7 +73,8 @@ export class Group<C extends Command, M extends StateMachine> {
     this.snapshots = new Snapshots(parts);
     this.cutter = new LogCutter(parts);
     this.replicator = new Replicator(parts, this.snapshots);
-    this.deadline = parts.deadlines.add(() => inbox.post(() => core.tick(clock.nowMs())));
+    const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs()));
+    this.deadline = parts.deadlines.add(() => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick));
     this.seenRole = { role: core.role, term: core.term, leader: core.leader };
     inbox.open({
       turn: () => this.turn(),
@@ -112,10 +112,14 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.core.leader;
   }
 
-  /** This node leads, or knows who does and has a way there: it hears of what is committed. */
+  /**
+   * This node leads, or knows who does and has a way there, and has heard of a commit of this term. A leader tells of
+   * commits only those that it hears: one that hears it and is not heard would miss them all.
+   */
   get isInTouch(): boolean {
-    const { leader } = this;
-    return leader !== undefined && !this.unreachable.has(leader);
+    const { leader, core } = this;
+    if (leader === undefined || this.unreachable.has(leader)) return false;
+    return core.termAt(core.commitIndex) === core.term;
   }
 
   /** This node leads, and knows all that was committed before it did. */
@@ -183,8 +187,8 @@ export class Group<C extends Command, M extends StateMachine> {
   private async forward(command: C): Promise<Proposed> {
     const { core, clock, inbox } = this.parts;
     const { leader } = core;
-    if (leader === undefined)
-      throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was proposed: try again');
+    if (leader === undefined) throw noLeader();
+    if (core.isLeaderOverdue(clock.nowMs())) return await this.proposer.awaitLeader(command);
     if (core.isQuiesced) inbox.post(() => core.expectLeader(clock.nowMs()));
     const proposed = await this.parts.forward(leader, command);
     await this.hearCommitted(proposed);
@@ -233,9 +237,7 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.parts.log.indexOfTime(isLate);
   }
 
-  /**
-   * Resolves at the next change of role, term, leader or members, when the node stops, and when `signal` is aborted.
-   */
+  /** Resolves at the next change of role, term, leader or members, on a stop, and when `signal` is aborted. */
   roleChanged(signal?: AbortSignal): Promise<void> {
     return this.parts.roles.changed(signal);
   }
@@ -304,6 +306,7 @@ export class Group<C extends Command, M extends StateMachine> {
     this.stopped = true;
     this.parts.inbox.close();
     this.deadline.cancel();
+    this.parts.campaigns.end(this.id);
     this.replicator.stop();
     this.proposer.stop();
     this.parts.readIndexes.stop();
@@ -334,6 +337,8 @@ export class Group<C extends Command, M extends StateMachine> {
     this.replicator.persist();
     this.noticeCommit();
     this.noticeRole();
+    if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
+    for (const { command, resolve, reject } of this.proposer.passOn()) this.forward(command).then(resolve, reject);
     this.cutter.cut();
     this.members.notice();
     this.replicator.planCommitNotices();
@@ -387,8 +392,8 @@ export class Group<C extends Command, M extends StateMachine> {
     if (role === seen.role && term === seen.term && leader === seen.leader) return;
     this.seenRole = { role, term, leader };
     const isOver = seen.role === 'leader' && (role !== 'leader' || term !== seen.term);
-    const passedOn = this.proposer.roleChanged(isOver ? seen.term : undefined);
-    for (const { command, resolve, reject } of passedOn) this.forward(command).then(resolve, reject);
+    this.proposer.roleChanged(isOver ? seen.term : undefined);
+    if (leader !== undefined) this.parts.readIndexes.leaderChanged();
     this.parts.roles.wake();
     this.parts.observer.roleChanged(role, term, leader);
   }

@@ -7,5 +7,6 @@ export { type ClockVerdict, GroupTime, trustMs } from './group-time.js';
 export * from './peer-clocks.js';
 export * from './ports.js';
 export { CacheBudget } from './record-cache.js';
+export { Semaphore } from './semaphore.js';
 export { systemClock } from './system-clock.js';
 export { IndexWaiters } from './waiters.js';

@@ -48,6 +48,7 @@ export class PeerClocks {
   };
   private readonly deadline: Deadline;
   private listener: () => void = () => undefined;
+  private toldMs = Number.NEGATIVE_INFINITY;
   private readonly peers = new Map<ActorId, Peer>();
   private lastQuestion: number;
   /** Own time of day less monotonic time, when it was looked at last, and since when it has been that. */
@@ -63,7 +64,10 @@ export class PeerClocks {
     this.deadline = options.deadlines.add(() => this.onDue());
   }
 
-  /** Calls `listener` once a round, and when a peer is measured that was not before. There is one listener. */
+  /**
+   * Calls `listener` when a peer is measured that was not before, and else only as often as answers grow old: it looks
+   * at all groups. There is one listener.
+   */
   listen(listener: () => void): void {
     this.listener = listener;
   }
@@ -104,7 +108,7 @@ export class PeerClocks {
     const wasUnknown = this.readingOf(from) === undefined;
     // A clock is read in whole milliseconds.
     peer.measured = { utcMs: utcMs + halfMs, atMs, errorMs: halfMs * (1 + 2 * this.options.checks.driftRate) + 1 };
-    if (wasUnknown) this.listener();
+    if (wasUnknown) this.tell();
   }
 
   /** How a peer's clock stands now; undefined where it was not measured lately. */
@@ -151,6 +155,11 @@ export class PeerClocks {
     this.steadyMs();
     for (const [actor, peer] of this.peers) this.ask(actor, peer);
     this.plan();
+    if (this.options.clock.nowMs() - this.toldMs >= this.options.checks.readingMs) this.tell();
+  }
+
+  private tell(): void {
+    this.toldMs = this.options.clock.nowMs();
     this.listener();
   }
 

@@ -129,6 +129,21 @@ export interface GroupFolder {
   removeGroup(id: GroupId): Promise<void>;
 }
 
+/** Storage that takes in a group as it was elsewhere, beside those that it has. */
+export interface GroupRestoring {
+  restoreGroup(created: NewGroup): Promise<UnfinishedGroup>;
+}
+
+/** A group that is there once it is finished: a crash before leaves nothing of it. */
+export interface UnfinishedGroup {
+  /** As `Storage.persist`, of this group. Where it fails, only this group is lost. */
+  persist(write: Omit<PersistRequest, 'group'>): Promise<void>;
+  /** Durable when it resolves; all that was written counts as committed. */
+  finish(): Promise<void>;
+  /** Removes what was written. */
+  abandon(): Promise<void>;
+}
+
 /** Messages to the other nodes. Nothing here waits for the receiver, and everything may be lost. */
 export interface PeerTransport {
   /** False where the link is down: the message is dropped. `records` belong to an append. */

@@ -30,6 +30,10 @@ export function notLeader(): FlotillaError {
   );
 }
 
+export function noLeader(): FlotillaError {
+  return new FlotillaError('NO_LEADER', 'no leader is known; nothing was proposed: try again');
+}
+
 export function nothingProposed(): FlotillaError {
   return new FlotillaError('SHUTTING_DOWN', 'the node is stopping; nothing was proposed');
 }

@@ -4,7 +4,8 @@ import { isVoter } from '../raft/index.js';
 import type { AdmissionQueue } from './admission-queue.js';
 import type { GroupParts } from './group-parts.js';
 import type { TimeStamp } from './group-time.js';
-import { nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.js';
+import type { Timer } from './ports.js';
+import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.js';
 
 /**
  * Takes commands into the leader's log, and tells what became of them. Those of a shared kind that arrive within one
@@ -13,7 +14,7 @@ import { nothingProposed, notLeader, PendingProposals, type Proposal } from './p
 export class Proposer<C extends Command, M extends StateMachine> {
   private readonly parts: Pick<
     GroupParts<C, M>,
-    'self' | 'kind' | 'core' | 'log' | 'clock' | 'inbox' | 'observer' | 'activeVersion' | 'time'
+    'self' | 'kind' | 'core' | 'log' | 'clock' | 'inbox' | 'observer' | 'activeVersion' | 'time' | 'settings'
   >;
   private readonly queue: AdmissionQueue<C, M>;
   private readonly pending = new PendingProposals<C>();
@@ -22,8 +23,10 @@ export class Proposer<C extends Command, M extends StateMachine> {
   private openBytes = 0;
   private flushPlanned = false;
   private isHandingOver = false;
-  /** Leadership was handed over, and the next leader is not known yet: commands of this node wait for it. */
+  /** Commands of this node wait for the next leader: leadership was handed over, or the last leader is not heard. */
   private awaitsSuccessor = false;
+  /** Refuses them where no leader is heard. */
+  private waitTimer: Timer | undefined;
   private isLeaving = false;
   private stopped = false;
 
@@ -187,16 +190,41 @@ export class Proposer<C extends Command, M extends StateMachine> {
     if (!areAllCommitted) this.refuseWaiting(notLeader());
   }
 
-  /**
-   * `lost`: the term in which this node led, where that is over. Returns what has waited for a successor that is known
-   * now.
-   */
-  roleChanged(lost: Term | undefined): readonly Proposal<C>[] {
-    const { core } = this.parts;
+  /** `lost`: the term in which this node led, where that is over. */
+  roleChanged(lost: Term | undefined): void {
     if (lost !== undefined) this.leadershipLost(lost);
-    const isForSuccessor = this.awaitsSuccessor && core.role !== 'leader' && core.leader !== undefined;
-    if (isForSuccessor || core.role === 'leader') this.awaitsSuccessor = false;
-    return isForSuccessor ? this.queue.drain() : [];
+    if (this.parts.core.role === 'leader') this.endWait();
+  }
+
+  /**
+   * The leader is overdue: what it was sent might be lost with it, and nobody could say so. The next leader gets the
+   * command, which may be this node, or the same one once it is heard again. Rejects with NO_LEADER where that takes
+   * longer than an election.
+   */
+  awaitLeader(command: C): Promise<Proposed> {
+    const { clock, settings } = this.parts;
+    if (!this.awaitsSuccessor) {
+      this.awaitsSuccessor = true;
+      this.waitTimer = clock.after(2 * settings.electionTimeoutMs, () => {
+        this.awaitsSuccessor = false;
+        this.refuseWaiting(noLeader());
+      });
+    }
+    return this.propose(command);
+  }
+
+  /** What has waited for a leader that is heard now. */
+  passOn(): readonly Proposal<C>[] {
+    const { core, clock } = this.parts;
+    if (!this.awaitsSuccessor || core.role === 'leader') return [];
+    if (core.leader === undefined || core.isLeaderOverdue(clock.nowMs())) return [];
+    this.endWait();
+    return this.queue.drain();
+  }
+
+  private endWait(): void {
+    this.awaitsSuccessor = false;
+    this.waitTimer?.cancel();
   }
 
   /**
@@ -227,6 +255,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
 
   stop(): void {
     this.stopped = true;
+    this.waitTimer?.cancel();
     this.refuseWaiting(nothingProposed());
     this.giveUpBefore(Number.POSITIVE_INFINITY);
   }

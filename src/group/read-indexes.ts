@@ -73,6 +73,13 @@ export class ReadIndexes {
     this.askNext();
   }
 
+  /** Another node leads: what the last one has not answered is asked there at once. */
+  leaderChanged(): void {
+    if (this.asked.length === 0) return;
+    this.timer?.cancel();
+    this.askAgain();
+  }
+
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();

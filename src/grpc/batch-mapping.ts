@@ -1,9 +1,16 @@
 import { FlotillaError, invalidArgument } from '../base/index.js';
 import { isFirstOfUnnamed } from '../machine/stream/index.js';
-import type { CallContext } from '../rpc/index.js';
-import type { BatchContent, NewBatch, NumberedBatch, ProduceAnswer } from '../service/index.js';
+import {
+  type Arrival,
+  type BatchContent,
+  firstSentAfter,
+  type NewBatch,
+  type NumberedBatch,
+  type ProduceAnswer,
+} from '../service/index.js';
 import {
   conditionsFromProto,
+  failureToProto,
   newEventFromProto,
   type PackedBody,
   type proto,
@@ -26,22 +33,15 @@ export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatc
   const { incarnation, firstSentMsAgo } = producer;
   const stamp = stampFromProto(producer);
   if (!isFirstOfUnnamed(stamp)) return { ...batch, stamp, incarnation };
-  const firstSentAfterMs = arrival.sentAfterMs - firstSentMsAgo * CLOCK_RATES_APART;
-  return { ...batch, stamp, incarnation, firstSentAfterMs };
+  return { ...batch, stamp, incarnation, firstSentAfterMs: firstSentAfter(firstSentMsAgo, arrival) };
 }
-
-/** When a call's messages were sent; see `CallContext`. */
-export type Arrival = Pick<CallContext, 'sentAfterMs'>;
-
-/** A client's clock may be slower than this node's, but not by that much. */
-const CLOCK_RATES_APART = 1.01;
 
 /** Throws INVALID_ARGUMENT. */
 export function contentFromProto({
   events,
   packed,
   taken,
-}: Omit<BatchRequest, 'stream' | 'producer' | 'conditions'>): BatchContent {
+}: Pick<BatchRequest, 'events' | 'packed' | 'taken'>): BatchContent {
   if (taken instanceof FlotillaError) throw taken;
   if (taken !== undefined) return { kind: 'checked', body: taken };
   if (packed === undefined)
@@ -73,10 +73,11 @@ export function answerToProto(answer: ProduceAnswer): proto.ProduceResponse {
       const { requestId, receipt } = answer;
       return { requestId, outcome: { $case: 'receipt', value: receiptToProto(receipt) } };
     }
-    case 'failure': {
-      const { code, message, leader = '' } = answer.failure;
-      return { requestId: answer.requestId, outcome: { $case: 'failure', value: { code, message, leader } } };
-    }
+    case 'failure':
+      return {
+        requestId: answer.requestId,
+        outcome: { $case: 'failure', value: failureToProto(answer.failure) },
+      };
     case 'leader': {
       const { actor, address, members } = answer;
       return {

@@ -59,7 +59,7 @@ export class BatchThread implements LargeRequests {
     clearTimeout(this.idle);
     this.current = this.queue.shift();
     if (this.current === undefined) {
-      this.idle = setTimeout(() => void this.worker?.terminate(), LIMITS.batchThreadIdleMs).unref();
+      this.idle = setTimeout(() => this.retire(), LIMITS.batchThreadIdleMs).unref();
       return;
     }
     this.worker ??= this.start();
@@ -68,6 +68,12 @@ export class BatchThread implements LargeRequests {
     const own = request.bytes.byteLength + LIMITS.messageSlackBytes >= request.bytes.buffer.byteLength;
     const bytes = own ? request.bytes : request.bytes.slice();
     this.worker.postMessage({ ...request, bytes }, bytes.buffer instanceof ArrayBuffer ? [bytes.buffer] : []);
+  }
+
+  /** A batch that comes while the thread is ending gets a new one. */
+  private retire(): void {
+    void this.worker?.terminate();
+    this.worker = undefined;
   }
 
   private start(): Worker {
@@ -83,7 +89,8 @@ export class BatchThread implements LargeRequests {
       failure = error;
     });
     worker.once('exit', () => {
-      if (this.worker === worker) this.worker = undefined;
+      if (this.worker !== worker) return;
+      this.worker = undefined;
       this.lost(failure);
     });
     return worker;
@@ -98,7 +105,7 @@ export class BatchThread implements LargeRequests {
     this.next();
   }
 
-  /** The thread has ended: it was idle, the node stops, or what it made of a batch was more than it may hold. */
+  /** The thread has ended: the node stops, or what it made of a batch was more than it may hold. */
   private lost(failure: Error | undefined): void {
     const waiting = this.current;
     this.current = undefined;

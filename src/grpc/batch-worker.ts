@@ -1,5 +1,7 @@
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { parentPort, workerData } from 'node:worker_threads';
-import { FlotillaError, present } from '../base/index.js';
+import { FlotillaError, LIMITS, present } from '../base/index.js';
 import type { LargeRequest } from '../rpc/index.js';
 import { type AnyBatchRequest, decodeBatch, type WorkerLimits } from './decode-batch.js';
 
@@ -14,6 +16,9 @@ export interface BatchResult {
 const port = present(parentPort, 'this file is a thread of its own');
 const limits: WorkerLimits = workerData;
 
+setFlagsFromString('--expose-gc');
+const collectGarbage: () => void = runInNewContext('gc');
+
 port.on('message', (job: LargeRequest) => {
   try {
     const { taken, ...request } = decodeBatch(job, limits);
@@ -24,7 +29,14 @@ port.on('message', (job: LargeRequest) => {
     if (!(error instanceof FlotillaError)) throw error;
     refuse(error);
   }
+  freeMemory();
 });
+
+/** What a large batch was made of: V8 would let several times as much pile up. Nobody waits for this thread now. */
+function freeMemory(): void {
+  const { used_heap_size: heapBytes, external_memory: otherBytes } = getHeapStatistics();
+  if (heapBytes + otherBytes > LIMITS.batchThreadKeptBytes) collectGarbage();
+}
 
 function refuse({ code, message }: FlotillaError, request?: AnyBatchRequest): void {
   answer({ request, refusal: { code, message } });

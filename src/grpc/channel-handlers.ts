@@ -1,18 +1,17 @@
 import type { Channel, StoredFilter } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
-import type { Caller, ChannelUseCases } from '../service/index.js';
+import type { ChannelUseCases } from '../service/index.js';
 import type { proto } from '../wire/index.js';
 
 /** proto/flotilla/v1/channel_service.proto. */
-export function channelHandlers(
-  channels: ChannelUseCases,
-  caller: Caller,
-): Handlers<typeof proto.ChannelServiceDefinition> {
+export function channelHandlers(channels: ChannelUseCases): Handlers<typeof proto.ChannelServiceDefinition> {
   return {
-    createChannel: async (request) => ({ channel: channelToProto(await channels.create(caller, request)) }),
-    getChannel: async (request) => ({ channel: channelToProto(await channels.show(caller, request)) }),
-    listChannels: async ({ stream }) => ({ channels: (await channels.list(caller, stream)).map(channelToProto) }),
-    deleteChannel: async (request) => {
+    createChannel: async (request, { caller }) => ({ channel: channelToProto(await channels.create(caller, request)) }),
+    getChannel: async (request, { caller }) => ({ channel: channelToProto(await channels.show(caller, request)) }),
+    listChannels: async (request, { caller }) => ({
+      channels: (await channels.list(caller, request)).map(channelToProto),
+    }),
+    deleteChannel: async (request, { caller }) => {
       await channels.delete(caller, request);
       return {};
     },

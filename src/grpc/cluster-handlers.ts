@@ -1,5 +1,5 @@
-import { type Handlers, RpcClient } from '../rpc/index.js';
-import type { AskNode, Caller, ClusterUseCases, NodeRole } from '../service/index.js';
+import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
+import type { AskNode, ClusterUseCases, NodeRole } from '../service/index.js';
 import { proto } from '../wire/index.js';
 
 /** How long a node that does not answer may hold up the picture of the cluster. */
@@ -14,39 +14,56 @@ const ROLES: Readonly<Record<NodeRole, proto.NodeRole>> = {
 };
 
 /** proto/flotilla/v1/cluster_service.proto. */
-export function clusterHandlers(
-  cluster: ClusterUseCases,
-  caller: Caller,
-): Handlers<typeof proto.ClusterServiceDefinition> {
+export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto.ClusterServiceDefinition> {
   return {
-    getStatus: async (request) => {
+    listMembers: async (_, { caller }) => {
+      const members = await cluster.members(caller);
+      return { members: members.map(({ actor: actorId, address }) => ({ actorId, address })) };
+    },
+    getStatus: async (request, { caller }) => {
       const { clusterId, actor: actorId, nodes, activeVersion } = await cluster.status(caller, request);
       return { clusterId, actorId, nodes: nodes.map((node) => ({ ...node, role: ROLES[node.role] })), activeVersion };
     },
-    formCluster: async ({ withoutAddresses }) => {
+    formCluster: async ({ withoutAddresses }, { caller }) => {
       const { clusterId, membership } = await cluster.form(caller, withoutAddresses);
       return { clusterId, voters: [...membership.voters] };
     },
-    removeMember: async ({ actorId }) => ({ voters: [...(await cluster.removeMember(caller, actorId))] }),
-    transferLeadership: async ({ actorId }) => ({
+    removeMember: async ({ actorId }, { caller }) => ({ voters: [...(await cluster.removeMember(caller, actorId))] }),
+    transferLeadership: async ({ actorId }, { caller }) => ({
       leaderActorId: (await cluster.transferLeadership(caller, actorId)) ?? 0,
+    }),
+    drainMember: async ({ actorId, end }, { caller }) => {
+      if (!end) return { ledStreams: [...(await cluster.drain(caller, actorId))] };
+      await cluster.endDrain(caller, actorId);
+      return { ledStreams: [] };
+    },
+    balanceStreams: async (request, { caller }) => ({
+      moves: (await cluster.balance(caller, request)).map(({ stream, from, to, formerLeader, leader }) => ({
+        stream,
+        fromActorIds: [...from],
+        toActorIds: [...to],
+        formerLeaderActorId: formerLeader,
+        leaderActorId: leader,
+      })),
     }),
   };
 }
 
 /** Asks another node by the same call. */
-export const askNode: AskNode = async ({ actor, address }) => {
-  const client = new RpcClient(proto.ClusterServiceDefinition, address);
-  try {
-    const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, { timeoutMs: ASK_TIMEOUT_MS });
-    const [status] = nodes;
-    if (status === undefined || actorId !== actor) return undefined;
-    const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);
-    return { ...status, role };
-  } catch {
-    // Whatever kept it from answering, its row says that it did not.
-    return undefined;
-  } finally {
-    client.close();
-  }
-};
+export const askNodeOver =
+  (security: ChannelSecurity | undefined): AskNode =>
+  async ({ actor, address }) => {
+    const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
+    try {
+      const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, { timeoutMs: ASK_TIMEOUT_MS });
+      const [status] = nodes;
+      if (status === undefined || actorId !== actor) return undefined;
+      const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);
+      return { ...status, role };
+    } catch {
+      // Whatever kept it from answering, its row says that it did not.
+      return undefined;
+    } finally {
+      client.close();
+    }
+  };

@@ -8,16 +8,18 @@ import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 /** Requests that carry batches. */
 const APPEND = '/flotilla.v1.EventService/Append';
 const PRODUCE = '/flotilla.v1.EventService/Produce';
+const PUBLISH = '/flotilla.v1.EventService/Publish';
 
 export interface WorkerLimits {
   readonly event: EventLimits;
   readonly messageBytesMax: number;
 }
 
-export type AnyBatchRequest = (proto.AppendRequest | proto.ProduceRequest) & Pick<BatchRequest, 'taken'>;
+export type AnyBatchRequest = (proto.AppendRequest | proto.ProduceRequest | proto.PublishRequest) &
+  Pick<BatchRequest, 'taken'>;
 
 export function carriesBatch(path: string): boolean {
-  return path === APPEND || path === PRODUCE;
+  return path === APPEND || path === PRODUCE || path === PUBLISH;
 }
 
 /**
@@ -36,7 +38,8 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
     if (scanMessage(schema, plain, LIMITS.batchRequestFields) === undefined) {
       throw invalidArgument(`the request has more than ${LIMITS.batchRequestFields} fields`);
     }
-    const request = decodeScanned<AnyBatchRequest>(path === APPEND ? proto.AppendRequest : proto.ProduceRequest, plain);
+    const type = path === APPEND ? proto.AppendRequest : path === PUBLISH ? proto.PublishRequest : proto.ProduceRequest;
+    const request = decodeScanned<AnyBatchRequest>(type, plain);
     const taken = checkBatch(contentFromProto(request), limits.event);
     return { ...request, events: [], packed: undefined, taken };
   } catch (error) {

@@ -1,27 +1,33 @@
 import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import type { Handlers } from '../rpc/index.js';
-import type { Caller, Consistency, EventUseCases, ReadPart, ReadRequest } from '../service/index.js';
+import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
 import { eventToProto, type proto, receiptToProto } from '../wire/index.js';
-import { answerToProto, batchFromProto, numberedFromProto } from './batch-mapping.js';
+import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
 
 /** proto/flotilla/v1/event_service.proto. */
-export function eventHandlers(events: EventUseCases, caller: Caller): Handlers<typeof proto.EventServiceDefinition> {
+export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {
   return {
     append: async (request, call) => ({
-      receipt: receiptToProto(await events.append(caller, batchFromProto(request, call))),
+      receipt: receiptToProto(await events.append(call.caller, batchFromProto(request, call))),
+    }),
+    publish: async (request, { caller }) => ({
+      nodes: await events.publish(caller, { stream: request.stream, content: contentFromProto(request) }),
     }),
     produce: (stream, call) =>
-      events.produce(caller, {
+      events.produce(call.caller, {
         receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
         answer: (answer) => stream.send(answerToProto(answer)),
       }),
-    read: async (request, stream, { signal }) => {
-      const sink = { send: (part: ReadPart) => stream.send({ content: partToProto(part) }) };
+    read: async (request, stream, { caller, signal }) => {
+      const sink: ReadSink = {
+        send: (part) => stream.send({ content: partToProto(part) }),
+        whenOpen: () => stream.whenOpen(),
+      };
       await events.readInto(caller, readFromProto(request), sink, signal);
     },
-    get: async (request, { signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
-    openProducer: async (request) => {
+    get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
+    openProducer: async (request, { caller }) => {
       const { id, epoch, sequence, incarnation } = await events.openProducer(caller, request);
       return { producerId: id, epoch, lastSequence: sequence, incarnation };
     },
@@ -58,6 +64,10 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
       return { $case: 'batches', value: { batches: [...part.batches] } };
     case 'gathered':
       return { $case: 'gathered', value: { gathered: [...part.gathered] } };
+    case 'non-durable': {
+      const { events, dropped } = part;
+      return { $case: 'nonDurable', value: { events: events.map(eventToProto), dropped } };
+    }
     case 'caught-up':
       return { $case: 'caughtUp', value: {} };
   }

@@ -2,26 +2,24 @@ import { invalidArgument } from '../base/index.js';
 import { formatEventId, parseEventId } from '../event/index.js';
 import { GROUP_ORDERS } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
-import {
-  type Caller,
-  type GroupInfo,
-  type GroupStart,
-  type GroupUseCases,
-  type MemberAnswer,
-  type MemberRequest,
-  memberAnswerToProto,
-  type NewGroupSettings,
-  settlementFromProto,
+import type {
+  GroupInfo,
+  GroupStart,
+  GroupUseCases,
+  MemberAnswer,
+  MemberRequest,
+  NewGroupSettings,
 } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
 import { eventToProto, type proto } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { filterToProto } from './channel-handlers.js';
+import { deliveriesToProto, settledToProto, settlementFromProto } from './member-mapping.js';
 
 /** proto/flotilla/v1/group_service.proto. */
-export function groupHandlers(groups: GroupUseCases, caller: Caller): Handlers<typeof proto.GroupServiceDefinition> {
+export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
   return {
-    createGroup: async ({ stream, name, settings, start }) => ({
+    createGroup: async ({ stream, name, settings, start }, { caller }) => ({
       group: groupToProto(
         await groups.create(caller, {
           stream,
@@ -31,31 +29,37 @@ export function groupHandlers(groups: GroupUseCases, caller: Caller): Handlers<t
         }),
       ),
     }),
-    getGroup: async (request) => ({ group: groupToProto(await groups.show(caller, request)) }),
-    listGroups: async (request) => ({ groups: (await groups.list(caller, request)).map(groupToProto) }),
-    setGroup: async ({ settings, ...request }) => ({
+    getGroup: async (request, { caller }) => ({ group: groupToProto(await groups.show(caller, request)) }),
+    listGroups: async (request, { caller }) => ({ groups: (await groups.list(caller, request)).map(groupToProto) }),
+    setGroup: async ({ settings, ...request }, { caller }) => ({
       group: groupToProto(await groups.change(caller, { ...request, settings: settingsFromProto(settings) })),
     }),
-    resetGroup: async ({ start, ...request }) => ({
+    resetGroup: async ({ start, ...request }, { caller }) => ({
       group: groupToProto(await groups.reset(caller, { ...request, start: startFromProto(start) })),
     }),
-    deleteGroup: async (request) => {
+    deleteGroup: async (request, { caller }) => {
       await groups.delete(caller, request);
       return {};
     },
-    consume: (stream, call) =>
-      groups.consume(caller, {
+    consume: (stream, call) => {
+      let isPacked = false;
+      return groups.consume(call.caller, {
         address: call.peer,
-        receive: (onRequest) => stream.receive((request) => onRequest(requestFromProto(request, call))),
-        answer: (answer) => stream.send(answerToProto(answer)),
-      }),
+        receive: (onRequest) =>
+          stream.receive((message) => {
+            if (message.request?.$case === 'join') isPacked = message.request.value.packed;
+            return onRequest(requestFromProto(message, call));
+          }),
+        answer: (answer) => stream.send(answerToProto(answer, isPacked)),
+      });
+    },
     listParked: async (request, stream, call) => {
       call.sendHeaders();
-      for await (const events of groups.parked(caller, request, call.signal))
+      for await (const events of groups.parked(call.caller, request, call.signal))
         await stream.send({ events: events.map(parkedToProto) });
     },
-    replayParked: async (request) => ({ count: await groups.replay(caller, request) }),
-    dropParked: async (request) => ({ count: await groups.drop(caller, request) }),
+    replayParked: async (request, { caller }) => ({ count: await groups.replay(caller, request) }),
+    dropParked: async (request, { caller }) => ({ count: await groups.drop(caller, request) }),
   };
 }
 
@@ -83,7 +87,7 @@ function settingsFromProto(settings: proto.GroupSettings | undefined): NewGroupS
   };
 }
 
-function startFromProto(message: proto.GroupStart | undefined): GroupStart {
+export function startFromProto(message: proto.GroupStart | undefined): GroupStart {
   const start = message?.start;
   switch (start?.$case) {
     case undefined:
@@ -97,7 +101,7 @@ function startFromProto(message: proto.GroupStart | undefined): GroupStart {
   }
 }
 
-function groupToProto({ settings, members, ...group }: GroupInfo): proto.Group {
+export function groupToProto({ settings, members, ...group }: GroupInfo): proto.Group {
   const { filter, order, ...numbers } = settings;
   const { name, generation, lag, inFlight, acknowledged, parked, skipped, redelivered } = group;
   return {
@@ -122,23 +126,16 @@ function parkedToProto({ event, copyId, ...parked }: ParkedEvent): proto.ParkedE
   return { ...parked, event: eventToProto(event), copyId: formatEventId(copyId) };
 }
 
-function requestFromProto({ request }: proto.ConsumeRequest, call: Pick<CallContext, 'sentAfterMs'>): MemberRequest {
-  switch (request?.$case) {
-    case 'join':
-      return { kind: 'join', ...request.value };
-    case 'credit':
-      return { kind: 'credit', credit: request.value };
-    case 'settlement':
-      return {
-        kind: 'settlement',
-        settlement: settlementFromProto(request.value, (append) => batchFromProto(append, call)),
-      };
-    default:
-      throw invalidArgument('request: say what: join, credit or settlement');
-  }
+function requestFromProto(
+  { request, credit }: proto.ConsumeRequest,
+  call: Pick<CallContext, 'sentAfterMs'>,
+): MemberRequest {
+  if (request?.$case !== 'settlement') return { join: request?.value, credit };
+  return { credit, settlement: settlementFromProto(request.value, (append) => batchFromProto(append, call)) };
 }
 
-function answerToProto(answer: MemberAnswer): proto.ConsumeResponse {
-  if (answer.kind !== 'joined') return memberAnswerToProto(answer);
+function answerToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
+  if (answer.kind === 'settled') return settledToProto(answer);
+  if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
   return { response: { $case: 'joined', value: groupToProto(answer.group) } };
 }

@@ -1,27 +1,30 @@
 import type { RpcServer } from '../rpc/server.js';
-import { type Service, unrestricted } from '../service/index.js';
+import type { Service } from '../service/index.js';
 import { proto } from '../wire/index.js';
+import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { eventHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
+import { webhookHandlers } from './webhook-handlers.js';
 
 export { BatchThread } from './batch-thread.js';
-export { askNode } from './cluster-handlers.js';
-
-/** Callers do not say who they are: the node is bound to loopback, or its operator said that it does not matter. */
-const ANYBODY = unrestricted('anybody');
+export { askNodeOver } from './cluster-handlers.js';
 
 /** Opens the door for gRPC clients. */
 export function addClientServices(server: RpcServer, service: Service): void {
-  const { events, streams, cluster, backups, groups, channels, traces } = service;
-  server.add(proto.EventServiceDefinition, eventHandlers(events, ANYBODY));
-  server.add(proto.GroupServiceDefinition, groupHandlers(groups, ANYBODY));
-  server.add(proto.ChannelServiceDefinition, channelHandlers(channels, ANYBODY));
-  server.add(proto.StreamServiceDefinition, streamHandlers(streams, ANYBODY));
-  server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams, ANYBODY));
-  server.add(proto.TraceServiceDefinition, traceHandlers(traces, ANYBODY));
-  server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster, ANYBODY));
-  server.add(proto.BackupServiceDefinition, backupHandlers(backups, ANYBODY));
+  const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
+  server.add(proto.EventServiceDefinition, eventHandlers(events));
+  server.add(proto.GroupServiceDefinition, groupHandlers(groups));
+  server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
+  server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
+  server.add(proto.StreamServiceDefinition, streamHandlers(streams));
+  server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
+  server.add(proto.TraceServiceDefinition, traceHandlers(traces));
+  server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster));
+  server.add(proto.BackupServiceDefinition, backupHandlers(backups, restores));
+  server.add(proto.AccessServiceDefinition, accessHandlers(access, tokens), {
+    open: ['createToken', 'changePassword'],
+  });
 }

@@ -4,9 +4,10 @@ import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machi
 import type { Handlers } from '../rpc/index.js';
 import type {
   BackupUseCases,
-  Caller,
+  CopyPart,
   LogPart,
   NamespaceSummary,
+  RestoreUseCases,
   StreamInfo,
   StreamSummary,
   StreamUseCases,
@@ -18,50 +19,45 @@ import { proto } from '../wire/index.js';
 const { ViolationPolicy } = proto;
 
 /** proto/flotilla/v1/stream_service.proto. */
-export function streamHandlers(
-  streams: StreamUseCases,
-  caller: Caller,
-): Handlers<typeof proto.StreamServiceDefinition> {
+export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.StreamServiceDefinition> {
   return {
-    createStream: async ({ stream, replicas, settings }) => {
-      const request = { stream, replicas, settings: settings === undefined ? {} : changesFromProto(settings) };
-      return { stream: entryToProto(await streams.create(caller, request)) };
+    createStream: async ({ stream, replicas, settings }, { caller }) => {
+      const validation = settings && validationFromProto(settings);
+      const begin = { ...(settings && changesFromProto(settings)), ...(validation && { validation }) };
+      return { stream: entryToProto(await streams.create(caller, { stream, replicas, settings: begin })) };
     },
-    listStreams: async () => ({ streams: (await streams.list(caller)).map(entryToProto) }),
-    deleteStream: async ({ stream }) => {
+    listStreams: async (_, { caller }) => ({ streams: (await streams.list(caller)).map(entryToProto) }),
+    deleteStream: async ({ stream }, { caller }) => {
       await streams.delete(caller, stream);
       return {};
     },
-    getStream: async ({ stream }) => ({ stream: infoToProto(await streams.show(caller, stream)) }),
-    setStream: async ({ stream, settings }) => {
+    getStream: async (request, { caller }) => ({ stream: infoToProto(await streams.show(caller, request)) }),
+    setStream: async ({ stream, settings }, { caller }) => {
       if (settings === undefined) throw invalidArgument('settings: say what to change');
       const [changes, validation] = [changesFromProto(settings), validationFromProto(settings)];
-      return { stream: infoToProto(await streams.change(caller, stream, changes, validation)) };
+      return { stream: infoToProto(await streams.change(caller, { stream, changes, validation })) };
     },
   };
 }
 
 /** proto/flotilla/v1/namespace_service.proto. */
-export function namespaceHandlers(
-  streams: StreamUseCases,
-  caller: Caller,
-): Handlers<typeof proto.NamespaceServiceDefinition> {
+export function namespaceHandlers(streams: StreamUseCases): Handlers<typeof proto.NamespaceServiceDefinition> {
   return {
     listNamespaces: async (request, stream, call) => {
       // The list may take its time; that the node is there shows at once.
       call.sendHeaders();
-      for await (const page of streams.namespaces(caller, request, call.signal))
+      for await (const page of streams.namespaces(call.caller, request, call.signal))
         await stream.send({ namespaces: page.map(summaryToProto) });
     },
   };
 }
 
 /** proto/flotilla/v1/trace_service.proto. */
-export function traceHandlers(traces: TraceUseCases, caller: Caller): Handlers<typeof proto.TraceServiceDefinition> {
+export function traceHandlers(traces: TraceUseCases): Handlers<typeof proto.TraceServiceDefinition> {
   return {
     trace: async (request, stream, call) => {
       call.sendHeaders();
-      for await (const { events, truncated } of traces.trace(caller, request, call.signal))
+      for await (const { events, truncated } of traces.trace(call.caller, request, call.signal))
         await stream.send({ events: events.map(tracedToProto), truncated });
     },
   };
@@ -70,13 +66,21 @@ export function traceHandlers(traces: TraceUseCases, caller: Caller): Handlers<t
 /** proto/flotilla/v1/backup_service.proto. */
 export function backupHandlers(
   backups: BackupUseCases,
-  caller: Caller,
+  restores: RestoreUseCases,
 ): Handlers<typeof proto.BackupServiceDefinition> {
   return {
     readLog: async (request, stream, call) => {
       call.sendHeaders();
       const sink = { send: (part: LogPart) => stream.send({ content: partToProto(part) }) };
-      await backups.readLog(caller, request, sink, call.signal);
+      await backups.readLog(call.caller, request, sink, call.signal);
+    },
+    restoreLog: async (stream, { caller, signal }) => {
+      const source = {
+        receive: (onPart: (part: CopyPart) => Promise<void>) =>
+          stream.receive(({ content }) => onPart(copyFromProto(content))),
+      };
+      const { incarnation } = await restores.restoreLog(caller, source, signal);
+      await stream.send({ incarnation });
     },
   };
 }
@@ -90,21 +94,30 @@ function changesFromProto({ maxEvents, maxBytes, maxAgeMs }: proto.StreamSetting
   };
 }
 
-function validationFromProto({ schemas, violationPolicy }: proto.StreamSettings): ValidationChanges | undefined {
+function validationFromProto({
+  schemas,
+  violationPolicy,
+  writer,
+}: proto.StreamSettings): ValidationChanges | undefined {
   const { UNSPECIFIED, REFUSE, DEAD_LETTER } = ViolationPolicy;
   if (![UNSPECIFIED, REFUSE, DEAD_LETTER].includes(violationPolicy))
     throw invalidArgument(`settings.violation_policy: ${violationPolicy} is none that is known here`);
-  if (schemas.length === 0 && violationPolicy === UNSPECIFIED) return undefined;
-  return { schemas, ...(violationPolicy === UNSPECIFIED ? {} : { deadLetters: violationPolicy === DEAD_LETTER }) };
+  if (schemas.length === 0 && violationPolicy === UNSPECIFIED && writer === undefined) return undefined;
+  return {
+    schemas,
+    ...(violationPolicy === UNSPECIFIED ? {} : { deadLetters: violationPolicy === DEAD_LETTER }),
+    ...(writer && { writer: writer.producer }),
+  };
 }
 
 function infoToProto({ settings, validation, firstId, lastId, ...info }: StreamInfo): proto.StreamInfo {
   const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND } = settings;
-  const { schemas = [], deadLetters = false } = validation ?? {};
+  const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
+  const writer = producer === undefined ? undefined : { producer };
   const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
   return {
     ...info,
-    settings: { maxEvents, maxBytes, maxAgeMs, schemas: [...schemas], violationPolicy },
+    settings: { maxEvents, maxBytes, maxAgeMs, schemas: [...schemas], violationPolicy, writer },
     firstId: idToProto(firstId),
     lastId: idToProto(lastId),
   };
@@ -124,6 +137,21 @@ function tracedToProto({ id, parentId, type = '', ...event }: TracedEvent): prot
 
 function idToProto(id: EventId | undefined): string {
   return id === undefined ? '' : formatEventId(id);
+}
+
+function copyFromProto(content: proto.RestoreLogRequest['content']): CopyPart {
+  switch (content?.$case) {
+    case 'start':
+      return { kind: 'start', ...content.value };
+    case 'checkpoint':
+      return { kind: 'checkpoint', piece: content.value };
+    case 'records':
+      return { kind: 'records', records: content.value.records };
+    case 'end':
+      return { kind: 'end' };
+    default:
+      throw invalidArgument('content: is missing, or unknown here');
+  }
 }
 
 function partToProto(part: LogPart): proto.ReadLogResponse['content'] {

@@ -1,8 +1,22 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerOptions,
+  ServerResponse,
+} from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
 import { isIPv6, type Socket } from 'node:net';
 import { ConnectionLimit, FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import type { Logger } from '../group/index.js';
+import { limitHandshakes, type ServerCertificates } from '../rpc/server.js';
+import { apiRoutes } from './api-routes.js';
+import { acceptSocket } from './json-socket.js';
+import { type Api, RequestHandler } from './request-handler.js';
+import { RequestTurns } from './request-turns.js';
+import { type Answer, json, type Route } from './route.js';
 
 /** Whether the node serves; if not, why: one sentence a reason. */
 export interface Readiness {
@@ -13,20 +27,22 @@ export interface Readiness {
 }
 
 export interface HttpServerOptions {
+  /** Connections at a time, in place of `LIMITS.httpConnections`. */
+  readonly connections?: number;
   /** Asked at each /readyz. */
   readonly readiness: () => Readiness;
   /** Asked at each /metrics. */
   readonly exposition: () => Promise<{ readonly contentType: string; readonly body: string }>;
+  /** What it shows of itself; absent: connections are plain. */
+  readonly certificates?: ServerCertificates | undefined;
+  /** Throws unless who sends this header may read the metrics. */
+  readonly requireMonitor?: ((authorization: string | undefined) => void) | undefined;
+  /** What is served below /v1; absent: nothing. */
+  readonly api?: Api | undefined;
+  /** Other servers whose pages may call: https://shop.example. */
+  readonly origins?: readonly string[];
   readonly logger: Logger;
 }
-
-interface Answer {
-  readonly status: number;
-  readonly contentType: string;
-  readonly body: string;
-}
-
-type Route = () => Promise<Answer>;
 
 /** How often Node looks for requests that take too long to arrive. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -34,27 +50,40 @@ const CHECK_INTERVAL_MS = 1_000;
 /** What is under way gets this long when the server closes. */
 const CLOSE_GRACE_MS = 500;
 
-/**
- * Health and metrics: GET and HEAD of /livez (also /healthz), /readyz and
- * /metrics. Nothing here reads a request's body or a query.
- */
+/** Health and metrics, and the API below /v1. */
 export class HttpServer {
   private readonly server: Server;
-  private readonly routes: ReadonlyMap<string, Route>;
   private readonly logger: Logger;
+  private readonly handler: RequestHandler;
 
-  constructor({ readiness, exposition, logger }: HttpServerOptions) {
+  constructor(options: HttpServerOptions) {
+    const { certificates, api, origins = [], logger } = options;
     this.logger = logger;
-    const live: Route = async () => json(200, { live: true });
-    this.routes = new Map<string, Route>([
-      ['/livez', live],
-      ['/healthz', live],
-      ['/readyz', async () => readinessAnswer(readiness())],
-      ['/metrics', async () => ({ status: 200, ...(await exposition()) })],
-    ]);
-    this.server = boundedServer((request, response) => {
-      void this.handle(request, response);
+    const routes = [...healthRoutes(options), ...(api === undefined ? [] : apiRoutes(api.service))];
+    const handler = new RequestHandler({ routes, api, origins, logger });
+    this.handler = handler;
+    const turns = new RequestTurns();
+    this.server = boundedServer(certificates, (request, response) => {
+      const sentAfterMs = handler.sentAfterMs(request.socket);
+      turns.request(request, response, () => void handler.handle(request, response, sentAfterMs));
     });
+    const connection = certificates === undefined ? 'connection' : 'secureConnection';
+    boundConnections(this.server, connection, options.connections ?? LIMITS.httpConnections);
+    this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+      // Node.js hears no errors of it any more, and one that nobody hears ends the process. Its end tells enough.
+      socket.on('error', () => undefined);
+      turns.upgrade(request, () => {
+        if (!isWebSocket(request)) return serveWithoutUpgrade(this.server, request, socket, head);
+        const response = new ServerResponse(request);
+        response.shouldKeepAlive = false;
+        response.assignSocket(socket);
+        response.once('finish', () => socket.destroySoon());
+        void handler.handle(request, response, handler.sentAfterMs(socket), (unsent) =>
+          acceptSocket(request, socket, head, unsent),
+        );
+      });
+    });
+    this.server.on(connection, (socket) => handler.connected(socket));
   }
 
   /**
@@ -75,56 +104,56 @@ export class HttpServer {
     return address !== null && typeof address === 'object' ? address.port : port;
   }
 
+  /** Called when credentials were revoked: ends the calls under way of those who had no others. */
+  reauthenticate(): void {
+    this.handler.reauthenticate();
+  }
+
   /** Stops listening; what is under way gets half a second. */
   async close(): Promise<void> {
     if (!this.server.listening) return;
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
     this.server.closeIdleConnections();
-    const cut = setTimeout(() => this.server.closeAllConnections(), CLOSE_GRACE_MS);
+    const cut = setTimeout(() => {
+      this.server.closeAllConnections();
+      // To the server a websocket is no connection of its own.
+      this.handler.cut();
+    }, CLOSE_GRACE_MS);
     await closed;
     clearTimeout(cut);
   }
-
-  private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const path = (request.url ?? '').split('?', 1)[0] ?? '';
-    const route = this.routes.get(path);
-    if (route === undefined) {
-      send(
-        request,
-        response,
-        json(404, { error: `Nothing is served here; there are ${[...this.routes.keys()].join(', ')}.` }),
-      );
-    } else if (request.method !== 'GET' && request.method !== 'HEAD') {
-      response.setHeader('Allow', 'GET, HEAD');
-      send(request, response, json(405, { error: 'Only GET and HEAD are answered here.' }));
-    } else {
-      const answer = await this.answer(path, route);
-      send(request, response, answer);
-    }
-  }
-
-  private async answer(path: string, route: Route): Promise<Answer> {
-    try {
-      return await route();
-    } catch (error) {
-      this.logger.error({ error, path }, 'an HTTP request failed');
-      return json(500, { error: "The request failed; the node's log has the details." });
-    }
-  }
 }
 
-function boundedServer(handler: (request: IncomingMessage, response: ServerResponse) => void): Server {
-  const server = createServer(
-    {
-      maxHeaderSize: LIMITS.httpHeaderBytes,
-      headersTimeout: LIMITS.httpHeadersTimeoutMs,
-      requestTimeout: LIMITS.httpRequestTimeoutMs,
-      keepAliveTimeout: LIMITS.httpIdleMs,
-      connectionsCheckingInterval: CHECK_INTERVAL_MS,
-    },
-    handler,
-  );
-  boundConnections(server);
+function isWebSocket({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === 'websocket';
+}
+
+/**
+ * Where a server takes websockets Node.js leaves it every request that wants another protocol, whichever that is. It is
+ * handed back without that wish: `curl --http2` has it with each request. The connection ends with the answer, because
+ * each time it is handed back more listens to it.
+ */
+function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Socket, head: Buffer): void {
+  const { method, url, rawHeaders } = request;
+  const lines = [`${method} ${url} HTTP/1.1`, 'Connection: close'];
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    if (!/^(upgrade|connection|http2-settings)$/i.test(rawHeaders[at] ?? ''))
+      lines.push(`${rawHeaders[at]}: ${rawHeaders[at + 1]}`);
+  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]));
+  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket);
+}
+
+function boundedServer(certificates: ServerCertificates | undefined, handler: RequestListener): Server {
+  const options = {
+    maxHeaderSize: LIMITS.httpHeaderBytes,
+    headersTimeout: LIMITS.httpHeadersTimeoutMs,
+    // Events may go on coming for days; a body that is held as a whole has a time of its own.
+    requestTimeout: 0,
+    keepAliveTimeout: LIMITS.httpIdleMs,
+    connectionsCheckingInterval: CHECK_INTERVAL_MS,
+  };
+  const server =
+    certificates === undefined ? createServer(options, handler) : secureServer(certificates, options, handler);
   server.maxHeadersCount = LIMITS.httpHeaders;
   // Ends a reader that takes nothing of its answer, too.
   server.timeout = LIMITS.httpIdleMs;
@@ -133,10 +162,18 @@ function boundedServer(handler: (request: IncomingMessage, response: ServerRespo
   return server;
 }
 
+function secureServer(certificates: ServerCertificates, options: ServerOptions, handler: RequestListener): Server {
+  const secure = { ...options, ...certificates.options, handshakeTimeout: LIMITS.tlsHandshakeMs };
+  const server = createSecureServer(secure, handler);
+  certificates.follow(server);
+  limitHandshakes(server);
+  return server;
+}
+
 /** Node itself would turn a newcomer away, and with it probes, which send their request at once. */
-function boundConnections(server: Server): void {
-  const limit = new ConnectionLimit<Socket>(LIMITS.httpConnections);
-  server.on('connection', (socket: Socket) => {
+function boundConnections(server: Server, event: 'connection' | 'secureConnection', most: number): void {
+  const limit = new ConnectionLimit<Socket>(most);
+  server.on(event, (socket: Socket) => {
     socket.once('close', () => limit.closed(socket));
     limit.opened(socket);
   });
@@ -144,28 +181,59 @@ function boundConnections(server: Server): void {
     limit.busy(socket);
     response.once('close', () => limit.rested(socket));
   });
+  server.on('upgrade', ({ socket }: IncomingMessage) => limit.busy(socket));
+}
+
+function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptions): Route[] {
+  const metrics = sharedByTurn(exposition);
+  const live = async (): Promise<Answer> => json(200, { live: true });
+  const mayMonitor = (authorization: string | undefined): boolean => {
+    try {
+      requireMonitor?.(authorization);
+      return true;
+    } catch (error) {
+      if (error instanceof FlotillaError) return false;
+      throw error;
+    }
+  };
+  return [
+    { method: 'GET', path: '/livez', run: live },
+    { method: 'GET', path: '/healthz', run: live },
+    {
+      method: 'GET',
+      path: '/readyz',
+      run: async ({ headers }) => {
+        const { warnings = [], ...probed } = readiness();
+        // They name streams.
+        return readinessAnswer({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
+      },
+    },
+    {
+      method: 'GET',
+      path: '/metrics',
+      run: async ({ headers }) => {
+        requireMonitor?.(headers.authorization);
+        return { status: 200, ...(await metrics()) };
+      },
+    },
+  ];
+}
+
+/** Each takes milliseconds: all that ask in one turn of the event loop get the same. */
+function sharedByTurn<Result>(make: () => Promise<Result>): () => Promise<Result> {
+  let made: Promise<Result> | undefined;
+  return () => {
+    if (made === undefined)
+      setImmediate(() => {
+        made = undefined;
+      });
+    made ??= make();
+    return made;
+  };
 }
 
 function readinessAnswer({ ready, reasons, warnings = [] }: Readiness): Answer {
   return json(ready ? 200 : 503, { ready, reasons, ...(warnings.length === 0 ? {} : { warnings }) });
-}
-
-function json(status: number, value: unknown): Answer {
-  return { status, contentType: 'application/json; charset=utf-8', body: `${JSON.stringify(value)}\n` };
-}
-
-function send(request: IncomingMessage, response: ServerResponse, { status, contentType, body }: Answer): void {
-  if (response.headersSent || response.destroyed) return;
-  // A body is not read: the connection can't be used for another request.
-  if (request.headers['content-length'] !== undefined || request.headers['transfer-encoding'] !== undefined)
-    response.shouldKeepAlive = false;
-  response.writeHead(status, {
-    'Content-Type': contentType,
-    'Content-Length': Buffer.byteLength(body),
-    'Cache-Control': 'no-store',
-    'X-Content-Type-Options': 'nosniff',
-  });
-  response.end(request.method === 'HEAD' ? undefined : body);
 }
 
 const REFUSALS: Readonly<Record<string, string>> = {

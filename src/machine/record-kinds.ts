@@ -48,6 +48,16 @@ const CLUSTER_KINDS = {
   'active-version': { code: 12, since: 1, isTakenUnderPressure: true },
   stream: { code: 16, since: 1 },
   'stream-deleted': { code: 17, since: 1, isTakenUnderPressure: true },
+  'member-away': { code: 18, since: 1, isTakenUnderPressure: true },
+  'member-drained': { code: 19, since: 1, isTakenUnderPressure: true },
+  balance: { code: 20, since: 1, isTakenUnderPressure: true },
+  'api-key': { code: 21, since: 1 },
+  'api-key-revoked': { code: 22, since: 1, isTakenUnderPressure: true },
+  'stream-restored': { code: 23, since: 1, isTakenUnderPressure: true },
+  'api-key-secret': { code: 24, since: 1, isTakenUnderPressure: true },
+  user: { code: 30, since: 1 },
+  'user-password': { code: 31, since: 1, isTakenUnderPressure: true },
+  'user-deleted': { code: 32, since: 1, isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** All kinds of records: those of every group, and those of each state machine. */

@@ -11,16 +11,20 @@ import {
 } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { systemClock } from '../group/index.js';
-import { CLUSTER_KIND, ClusterMachine, type ClusterState, isHeldBy } from '../machine/cluster/index.js';
+import { type RecoveredGroup, systemClock } from '../group/index.js';
+import { CLUSTER_KIND, ClusterMachine, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
+import type { ChannelSecurity } from '../rpc/index.js';
+import { StreamElsewhere } from '../service/index.js';
 import type { LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, incarnationOf, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
-import { checkPackedBody, NodeKey, type VersionRange } from '../wire/index.js';
+import { AddressGuard, WebhookSender } from '../webhook/index.js';
+import { checkPackedBody, type IndexedMembership, NodeKey, type VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
 import { KnownCluster } from './known-cluster.js';
+import type { NodeSecurity } from './node-security.js';
 import {
   countedEvents,
   countedTransport,
@@ -30,10 +34,17 @@ import {
   tellIgnoredRetention,
 } from './observers.js';
 import type { SpokenVersions } from './spoken-versions.js';
+import { VERSION } from './version.js';
+
+/** Hears that this node has begun to lead a stream; undefined: the cluster. */
+export type OnElected = (term: number, stream: string | undefined) => void;
 
 /** What a node says that is no member any more. */
 export const REMOVED =
   'this node was removed from the cluster: stop it; with an empty data directory it may join again';
+
+/** Streams that one warning names. */
+const NAMED_STREAMS = 10;
 
 export interface NodeParts {
   readonly config: ServerConfig;
@@ -42,6 +53,8 @@ export interface NodeParts {
   readonly directory: NodeDirectory;
   readonly storage: LevelStorage;
   readonly space: SpaceGuard;
+  /** Undefined where the cluster has no key. */
+  readonly security: NodeSecurity | undefined;
   /** What this node speaks. Default: `SPOKEN_VERSIONS`; tests make older nodes. */
   readonly versions?: VersionRange;
   /**
@@ -51,12 +64,14 @@ export interface NodeParts {
   readonly furtherGroups?: number | undefined;
 }
 
-export interface ClusterMemberOptions extends Omit<NodeParts, 'versions'> {
+export interface ClusterMemberOptions extends Omit<NodeParts, 'versions' | 'security'> {
   readonly self: Member;
   readonly founded: Founded;
   readonly versions: SpokenVersions;
   /** Goes on telling nodes that start who is in the cluster. */
   readonly formation: Formation;
+  /** Secures the connections that the node dials, where the cluster has a key. */
+  readonly channel: ChannelSecurity | undefined;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -90,19 +105,17 @@ export class ClusterMember {
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
   private farewell: NodeJS.Timeout | undefined;
+  private readonly electionListeners: OnElected[] = [];
 
   constructor(options: ClusterMemberOptions) {
     const { config, logging, metrics, directory, storage, self, founded, versions, formation, onFatal } = options;
     const { secret, bootCounter, boots } = directory.identity;
     const { clusterId } = founded;
-    const { state, memberships } = storage.group(CLUSTER_GROUP).recovered;
-    const stored = ClusterMachine.decode(state).state;
+    const { recovered } = storage.group(CLUSTER_GROUP);
+    const stored = ClusterMachine.decode(recovered.state).state;
     const known = new KnownCluster(self, toldOf(options));
     known.follow(stored);
     versions.follow(stored.activeVersion);
-    const former = memberships
-      .flatMap(({ membership }) => membership.members.map(({ instance }) => instance))
-      .filter((instance) => !known.members.some((member) => member.instance === instance));
     const logger = logging.logger('peer');
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
     const links: PeerLinks = new PeerLinks({
@@ -113,7 +126,7 @@ export class ClusterMember {
       boots,
       memory: directory.known,
       members: known.members,
-      former,
+      former: instancesBefore(recovered),
       membership: { versions: () => versions.range, vouchers: () => known.vouchers, confirmed },
       events: countedEvents(metrics, () => replication),
       checkBody: (body) => checkPackedBody(body, { eventDataBytes: config.eventDataBytes }),
@@ -124,8 +137,11 @@ export class ClusterMember {
       },
       onFatal,
       logger,
+      security: options.channel,
     });
-    const replication = replicationOver(links, options);
+    const replication = replicationOver(links, options, (...elected) => {
+      for (const listener of this.electionListeners) listener(...elected);
+    });
     this.options = options;
     this.known = known;
     this.links = links;
@@ -138,6 +154,7 @@ export class ClusterMember {
       onFound: (node) => links.hearOf(node),
       clock: systemClock,
       logger,
+      security: options.channel,
     });
   }
 
@@ -171,7 +188,18 @@ export class ClusterMember {
 
   /** What an operator should see to, one sentence each. */
   get warnings(): readonly string[] {
-    return [...this.replication.groups.clockWarnings, ...this.ignoredPeers];
+    return [...this.replication.groups.clockWarnings, ...this.ignoredPeers, ...this.leaderlessStreams];
+  }
+
+  /** The node is ready all the same: it serves its other streams, and those that others have. */
+  private get leaderlessStreams(): string[] {
+    const { streams, cluster } = this.replication;
+    const names = [...streams.all]
+      .filter(({ group }) => group.leader === undefined && group.id !== DEFAULT_GROUP)
+      .map(({ group }) => streamOf(cluster.state, group.id)?.name ?? `of group ${group.id}`);
+    if (names.length === 0) return [];
+    const more = names.length > NAMED_STREAMS ? ` and ${names.length - NAMED_STREAMS} more` : '';
+    return [`no leader is known of these streams: ${names.slice(0, NAMED_STREAMS).join(', ')}${more}`];
   }
 
   /** Nobody is missing in a cluster of one: such a node would never say that it does not look for its peers. */
@@ -185,6 +213,10 @@ export class ClusterMember {
     ];
   }
 
+  onElected(listener: OnElected): void {
+    this.electionListeners.push(listener);
+  }
+
   /** See `Streams` of src/service. */
   findStream(name: string): Stream | undefined {
     // Before the catalogue has any.
@@ -192,19 +224,24 @@ export class ClusterMember {
     const { replication, options } = this;
     const stream = replication.streamNamed(name);
     const entry = replication.cluster.streamNamed(name);
-    if (stream !== undefined || entry === undefined || isHeldBy(entry, options.self.actor)) return stream;
+    if (entry?.restoredBy !== undefined)
+      throw new FlotillaError(
+        'NOT_READY',
+        `stream "${entry.name}" is being restored by actor ${entry.restoredBy}; nothing was done. Where that has ` +
+          'ended, restore it again, or delete it',
+      );
+    // A replica that moves away serves for as long as it knows a leader: that may be itself.
+    if (entry === undefined || isHeldBy(entry, options.self.actor) || stream?.group.leader !== undefined) return stream;
+    const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
     const holders = this.members.filter(({ actor }) => isHeldBy(entry, actor));
-    const holder = holders.find((member) => this.links.isLinkedWith(member)) ?? holders[0];
-    throw new FlotillaError(
-      'NOT_LEADER',
-      `stream "${entry.name}" is not on this node; nothing was done: ask one of ` +
-        holders.map(({ actor, address }) => `actor ${actor} (${address})`).join(', '),
-      { leader: holder?.address },
+    throw new StreamElsewhere(
+      entry,
+      holders.sort((a, b) => isAway(a) - isAway(b)),
     );
   }
 
   /** `hasLetGo` asks another member: see `Replication.hasLetGo`. */
-  start(hasLetGo: (actor: ActorId, seat: Seat) => Promise<boolean>): void {
+  start(hasLetGo: (actor: ActorId, seat: Seat, group?: GroupId) => Promise<boolean>): void {
     const { storage, logging, metrics, space, config, founded, self } = this.options;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
@@ -230,6 +267,7 @@ export class ClusterMember {
         callers: () => links.callers(),
         hasLetGo,
       },
+      replaceAfterMs: config.replaceAfterMs,
       logger: peerLogger,
     });
     this.discovery.start();
@@ -255,6 +293,18 @@ export class ClusterMember {
   }
 }
 
+/**
+ * The nodes that had been members before the configuration that is known to be committed. A later one may name more:
+ * one of these may lead the cluster by now, and only a leader can tell that it is committed.
+ */
+function instancesBefore({ memberships, commitIndex }: RecoveredGroup): string[] {
+  const instancesOf = ({ membership }: IndexedMembership): string[] =>
+    membership.members.map(({ instance }) => instance);
+  const committed = memberships.filter(({ index }) => index <= commitIndex);
+  const since = new Set(memberships.slice(committed.length - 1).flatMap(instancesOf));
+  return committed.flatMap(instancesOf).filter((instance) => !since.has(instance));
+}
+
 /** What the node knew when it was stopped, or was told when the cluster formed. */
 function toldOf({ self, founded, directory }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
   const { cluster: noted } = directory.known;
@@ -263,16 +313,21 @@ function toldOf({ self, founded, directory }: ClusterMemberOptions): Constructor
 }
 
 /** This node's part in each group. Nothing is decided before it is started. */
-function replicationOver(links: PeerLinks, options: ClusterMemberOptions): Replication {
+function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElected: OnElected): Replication {
   const { config, logging, metrics, storage, space, self, versions, onFatal } = options;
   const raftLogger = logging.logger('raft');
+  const guard = new AddressGuard(config.webhookNetworks);
+  const webhooks = new WebhookSender({ guard, userAgent: `flotilla/${VERSION}` });
   const hosted = (group: GroupId): HostedStream => ({
     group,
     observer: {
-      ...observeGroup(self.actor, metrics, raftLogger, group),
+      ...observeGroup(self.actor, metrics, raftLogger, group, (term) =>
+        onElected(term, streamOf(replication.cluster.state, group)?.name),
+      ),
       appended: ({ bytes }) => space.take(bytes.byteLength),
     },
     streamObserver: observeStream(metrics, raftLogger, group),
+    webhooks,
     ...(group === DEFAULT_GROUP ? { initialSettings: config.retention } : {}),
   });
   const replication = new Replication({

@@ -1,13 +1,16 @@
-import { AssertionFailure, type FlotillaError, LIMITS } from '../base/index.js';
-import { addClientServices, askNode, BatchThread } from '../grpc/index.js';
+import { AssertionFailure, type Caller, type FlotillaError, LIMITS } from '../base/index.js';
+import { addClientServices, askNodeOver, BatchThread } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
-import { Allowance, MESSAGE_BYTES_MAX } from '../rpc/index.js';
-import { RpcServer } from '../rpc/server.js';
-import { type ClusterView, Service, takeInMember } from '../service/index.js';
+import { Allowance, type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
+import { type Credentials, RpcServer, UNPROTECTED } from '../rpc/server.js';
+import { authorize, type ClusterView, RateLimits, Service, takeInMember } from '../service/index.js';
 import type { Stream } from '../stream/index.js';
 import { proto } from '../wire/index.js';
+import { AuditLog } from './audit-log.js';
 import type { ClusterMember, NodeParts } from './cluster-member.js';
+import type { KnownAccounts } from './known-accounts.js';
+import type { StatusLog } from './status-log.js';
 import { within } from './within.js';
 
 /** What the doors lead to. */
@@ -17,6 +20,7 @@ export interface Inside {
   seekStream(name: string): Promise<Stream>;
   addressOf(actor: number | undefined): string | undefined;
   view(): ClusterView;
+  readonly accounts: KnownAccounts;
   readiness(): Readiness;
   /** Throws NOT_READY while the node starts. */
   requireFormation(): Formation;
@@ -25,7 +29,7 @@ export interface Inside {
   fail(error: unknown): void;
 }
 
-/** Everything by which others reach a node: gRPC for clients and nodes, HTTP for health and metrics. */
+/** Everything by which others reach a node: gRPC for clients and nodes, HTTP for programs without it and for probes. */
 export class Doors {
   /** What they all open to. */
   readonly service: Service;
@@ -35,7 +39,11 @@ export class Doors {
   /** Decodes large batches before the service sees them. */
   private readonly batches: BatchThread;
 
-  constructor({ config, logging, metrics, storage, directory }: NodeParts, node: Inside) {
+  constructor(
+    { config, logging, metrics, storage, directory, security }: NodeParts,
+    node: Inside,
+    status: StatusLog | undefined,
+  ) {
     const limits = { eventDataBytes: config.eventDataBytes };
     const logger = logging.logger('api');
     this.config = config;
@@ -50,22 +58,52 @@ export class Doors {
       limits,
       metrics,
       storage,
-      askNode,
+      askNode: askNodeOver(security?.channel),
       newAllowance: (amount) => new Allowance(amount),
+      tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
       relay: { open: (to, call, options) => node.requireMember().links.relay(to, call, options) },
+      onSubscribed: status && ((caller, to) => status.subscribed(caller, to)),
     });
+    const protection = security && {
+      ...security,
+      authenticate: (credentials: Credentials) => node.accounts.authenticate(credentials, security.tokens),
+    };
+    const { metered } = new RateLimits({ limits: config.rateLimits, metrics });
+    const httpCallerOf = (authorization: string | undefined): Caller =>
+      metered((protection ?? UNPROTECTED).authenticate({ authorization, hasClusterKey: false }));
+    const auditLog = new AuditLog(logger, status);
+    const onConnected = status && ((caller: Caller) => status.connected(caller));
+    const onDefect = (error: unknown): void => {
+      if (error instanceof AssertionFailure) node.fail(error);
+    };
     this.batches = new BatchThread({ event: limits, messageBytesMax: MESSAGE_BYTES_MAX });
     this.server = new RpcServer({
       clusterId: () => directory.identity.clusterId,
       largeRequests: this.batches,
+      security: protection,
+      metered,
+      onAnswered: auditLog.answered,
+      onConnected,
       onInternalError: (error, method) => {
         logger.error({ error, method }, 'a call failed inside');
-        if (error instanceof AssertionFailure) node.fail(error);
+        onDefect(error);
       },
     });
     this.http = new HttpServer({
       readiness: () => node.readiness(),
       exposition: () => metrics.exposition(),
+      certificates: security?.certificates,
+      requireMonitor: (authorization) => {
+        if (!config.metricsPublic) authorize(httpCallerOf(authorization), 'monitor');
+      },
+      api: {
+        service: this.service,
+        authenticate: httpCallerOf,
+        onAnswered: auditLog.answered,
+        onConnected,
+        onDefect,
+      },
+      origins: config.corsOrigins,
       logger: logging.logger('http'),
     });
     addClientServices(this.server, this.service);
@@ -81,6 +119,12 @@ export class Doors {
   async listenHttp(): Promise<number | undefined> {
     const { host, httpPort } = this.config;
     return httpPort === undefined ? undefined : await this.http.listen(host, httpPort);
+  }
+
+  /** Called when an API key was revoked, or a user has another password or is gone. */
+  reauthenticate(): void {
+    this.server.reauthenticate();
+    this.http.reauthenticate();
   }
 
   /** What the health service says from now on. */
@@ -100,15 +144,16 @@ export class Doors {
   }
 }
 
-function addPeerService(server: RpcServer, node: Inside, { leaderCalls }: Service): void {
+function addPeerService(server: RpcServer, node: Inside, { relayedCalls }: Service): void {
   const peers = (): PeerLinks['server'] => node.requireMember().links.server;
-  server.add(proto.PeerServiceDefinition, {
+  const handlers: Handlers<typeof proto.PeerServiceDefinition> = {
     introduce: (request) => node.requireFormation().introduce(request),
     join: (stream, call) =>
       peers().join(stream, call, (joiner, predecessor) => takeInMember(node.view(), joiner, predecessor)),
     deliver: (stream, call) => peers().deliver(stream, call),
     forward: (stream, call) => peers().forward(stream, call),
-    relay: (stream, call) => peers().relay(stream, call, (relay) => leaderCalls.answer(relay)),
+    relay: (stream, call) => peers().relay(stream, call, (relay) => relayedCalls.answer(relay)),
     fetchRecords: (stream, call) => peers().fetchRecords(stream, call),
-  });
+  };
+  server.add(proto.PeerServiceDefinition, handlers, { forNodes: true });
 }

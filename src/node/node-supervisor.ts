@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { MACHINES, missingGroups } from '../cluster/index.js';
 import { systemClock } from '../group/index.js';
 import {
@@ -18,13 +18,14 @@ import type { Logging, Metrics } from '../telemetry/index.js';
 import type { NodeParts } from './cluster-member.js';
 import type { ServerConfig } from './config/index.js';
 import { FlotillaNode } from './node.js';
+import { nodeSecurityOf } from './node-security.js';
 import { observeHealing } from './observers.js';
 import { Watchdog } from './watchdog.js';
 
 /** A node as whoever started it sees it. */
 export type RunningNode = Pick<
   NodeSupervisor,
-  'actor' | 'address' | 'httpPort' | 'stop' | 'stopped' | 'streams' | 'service'
+  'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
 >;
 
 /** What tests and measurements change of a node. */
@@ -97,7 +98,7 @@ class NodeSupervisor {
   }
 
   /** Resolves once the node listens. */
-  static async start(parts: Omit<LastingParts, 'directory'>): Promise<NodeSupervisor> {
+  static async start(parts: Omit<LastingParts, 'directory' | 'security'>): Promise<NodeSupervisor> {
     const { config, logging } = parts;
     const { dataDirectory: dataDir, actor, peerAddresses } = config;
     const onUsed = (): void =>
@@ -112,8 +113,14 @@ class NodeSupervisor {
     if (predecessor !== undefined) logNewBeginning(logging, predecessor.reason, undefined);
     try {
       const segmentBytes = await segmentBytesFor(directory.path, config.segmentBytes);
-      const supervisor = new NodeSupervisor({ ...parts, directory }, segmentBytes, ballast);
+      const supervisor = new NodeSupervisor(
+        { ...parts, directory, security: nodeSecurityOf(config) },
+        segmentBytes,
+        ballast,
+      );
       await supervisor.begin();
+      const renewal = setInterval(() => supervisor.renewCertificates(), LIMITS.certificateRenewalMs).unref();
+      void supervisor.stopped.then(() => clearInterval(renewal));
       return supervisor;
     } catch (error) {
       await directory.close();
@@ -144,6 +151,17 @@ class NodeSupervisor {
   /** The streams that the node has; undefined until it takes part in its cluster. */
   get streams(): FlotillaNode['streams'] {
     return this.run.node?.streams;
+  }
+
+  /** Done by itself every day, long before what the node made at its start expires. */
+  renewCertificates(): void {
+    const { security, logging } = this.parts;
+    try {
+      security?.renewCertificates();
+    } catch (error) {
+      const fields = { reason: messageOf(error) };
+      logging.logger('node').error(fields, "the new certificate can't be used; the old one stays in use");
+    }
   }
 
   async stop(reason: string): Promise<void> {

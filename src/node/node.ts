@@ -1,13 +1,15 @@
-import { FlotillaError, LIMITS, type Member } from '../base/index.js';
+import { FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
-import { type ClusterView, handOver, type Service, unrestricted } from '../service/index.js';
+import { type ClusterView, handOver, type Service } from '../service/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
 import { NodeKey, SPOKEN_VERSIONS, vouch } from '../wire/index.js';
 import { ClusterMember, joinCluster, type NodeParts, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { Doors, type Inside } from './doors.js';
+import { KnownAccounts } from './known-accounts.js';
 import { SpokenVersions } from './spoken-versions.js';
+import { StatusLog } from './status-log.js';
 import { VERSION } from './version.js';
 import { within } from './within.js';
 
@@ -18,8 +20,10 @@ type Phase = 'forming' | 'serving' | 'removed' | 'leaving' | 'stopping' | 'ended
 export class FlotillaNode implements Inside {
   /** Resolves when the node has ended: by {@link stop}, or with the failure that ended it. */
   readonly stopped: Promise<{ readonly error?: unknown }>;
+  readonly accounts = new KnownAccounts();
   private readonly parts: NodeParts;
   private readonly versions: SpokenVersions;
+  private readonly status: StatusLog | undefined;
   private readonly doors: Doors;
   private readonly forming = new AbortController();
   private phase: Phase = 'forming';
@@ -42,7 +46,10 @@ export class FlotillaNode implements Inside {
       this.settle = resolve;
     });
     this.versions = new SpokenVersions(parts.versions ?? SPOKEN_VERSIONS, logging.logger('node'));
-    this.doors = new Doors(parts, this);
+    const { statusLog: stream } = config;
+    this.status =
+      stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
+    this.doors = new Doors(parts, this, this.status);
   }
 
   /** What clients may ask of this node; an embedding program asks it without a socket. */
@@ -77,6 +84,7 @@ export class FlotillaNode implements Inside {
       store: directory,
       peerAddresses: config.peerAddresses,
       logger: logging.logger('formation'),
+      security: this.parts.security?.channel,
     });
     this.boundHttpPort = await this.doors.listenHttp();
     const { dataDirectory } = config;
@@ -93,6 +101,7 @@ export class FlotillaNode implements Inside {
     const logger = this.parts.logging.logger('node');
     logger.info({ reason }, 'stopping');
     this.phase = 'leaving';
+    this.status?.stop();
     this.forming.abort();
     this.doors.setServing(false);
     const groups = [...(this.member?.replication.groups.all ?? [])];
@@ -133,6 +142,7 @@ export class FlotillaNode implements Inside {
   private leaveCluster({ message }: FlotillaError): void {
     if (this.phase !== 'serving') return;
     this.phase = 'removed';
+    this.status?.stop();
     this.doors.setServing(false);
     void this.doors.drain(new FlotillaError('NOT_READY', `${REMOVED}; use another one`));
     this.member?.stop();
@@ -144,6 +154,8 @@ export class FlotillaNode implements Inside {
   async abandon(): Promise<void> {
     this.forming.abort();
     this.phase = 'ended';
+    this.status?.stop();
+    this.accounts.stop();
     this.member?.stop();
     await this.doors.close(0);
     await this.member?.links.close();
@@ -160,6 +172,8 @@ export class FlotillaNode implements Inside {
 
   private end(outcome: { readonly error?: unknown }): void {
     this.phase = 'ended';
+    this.status?.stop();
+    this.accounts.stop();
     this.member?.stop();
     clearInterval(this.leaderWatch);
     this.settle?.(outcome);
@@ -174,13 +188,16 @@ export class FlotillaNode implements Inside {
       await joinCluster(parts, self, founded);
       if (this.phase !== 'forming') return;
       const onFatal = (error: unknown): void => this.fail(error);
-      const member = new ClusterMember({ ...parts, self, founded, versions, formation, onFatal });
+      const channel = parts.security?.channel;
+      const member = new ClusterMember({ ...parts, self, founded, versions, formation, channel, onFatal });
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
       this.doors.setServing(true);
+      this.accounts.follow(member.replication.cluster, () => this.doors.reauthenticate());
+      this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
-      member.start((actor, seat) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat }));
+      member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
       await this.announceReady(member);
     } catch (error) {
       if (this.phase === 'forming' || this.phase === 'serving') this.fail(error);
@@ -241,11 +258,12 @@ export class FlotillaNode implements Inside {
       cluster: member?.replication.cluster,
       stream: member?.stream,
       groups: [...(member?.replication.groups.all ?? [])],
+      streams: [...(member?.replication.streams.all ?? [])],
       links: member?.links.states() ?? new Map(),
       isLinked: (seat) => member?.links.isLinkedWith(seat) === true,
       addressOf: (actor) => this.addressOf(actor),
       vouch: (claim) => vouch(NodeKey.fromSecret(secret), clusterId, claim),
-      hasLetGo: async (seat) => await this.requireMember().replication.hasLetGo(seat),
+      hasLetGo: async (seat, group) => await this.requireMember().replication.hasLetGo(seat, group),
       formWithout: (addresses) => this.requireFormation().formWithout(addresses),
     };
   }

@@ -1,15 +1,28 @@
-import type { ActorId, GroupId } from '../base/index.js';
+import { type ActorId, type GroupId, LIMITS } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
 import type { GroupObserver, Logger } from '../group/index.js';
 import { lagOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
 import type { PeerLinks } from '../peer/index.js';
 import { roleOf } from '../service/index.js';
 import type { HealingObserver, SpaceGuard } from '../storage/index.js';
-import type { NodeTransport, PeerEvents, Stream, StreamObserver } from '../stream/index.js';
-import type { Metrics } from '../telemetry/index.js';
+import {
+  DEFAULT_GROUP,
+  type NodeTransport,
+  type PeerEvents,
+  type Stream,
+  type StreamObserver,
+} from '../stream/index.js';
+import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 
 /** Counts what a group tells, over all groups of the node, and logs what an operator wants to know of it. */
-export function observeGroup(self: ActorId, metrics: Metrics, logger: Logger, group: GroupId): GroupObserver {
+export function observeGroup(
+  self: ActorId,
+  metrics: Metrics,
+  logger: Logger,
+  group: GroupId,
+  onElected: (term: number) => void,
+): GroupObserver {
   let lastLeader: ActorId | undefined;
   return {
     roleChanged: (role, term, leader) => {
@@ -20,7 +33,9 @@ export function observeGroup(self: ActorId, metrics: Metrics, logger: Logger, gr
       if (leader === undefined || leader === lastLeader) return;
       lastLeader = leader;
       metrics.leadershipChanges.inc();
-      if (leader === self) metrics.electionsWon.inc();
+      if (leader !== self) return;
+      metrics.electionsWon.inc();
+      onElected(term);
     },
     campaigned: () => metrics.electionsStarted.inc(),
     persisted: (seconds, records) => {
@@ -83,11 +98,10 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
 interface Mirrored {
   readonly replication: Replication;
   readonly links: PeerLinks;
-  readonly stream: Stream;
 }
 
 /** Copies the state of a node in its cluster into the gauges at each scrape. */
-export function mirror({ replication, links, stream }: Mirrored, space: SpaceGuard, metrics: Metrics): void {
+export function mirror({ replication, links }: Mirrored, space: SpaceGuard, metrics: Metrics): void {
   const { groups: host } = replication;
   metrics.onCollect(() => {
     const groups = [...host.all];
@@ -102,36 +116,62 @@ export function mirror({ replication, links, stream }: Mirrored, space: SpaceGua
     metrics.diskMinFreeBytes.set(space.thresholdBytes);
     metrics.diskBallastBytes.set(space.ballastBytes);
     metrics.diskPressure.set(space.pressure);
-    mirrorStream(stream, metrics);
+    mirrorStreams(replication, metrics);
   });
 }
 
-function mirrorStream(stream: Stream, metrics: Metrics): void {
-  const { group } = stream;
-  metrics.raftTerm.set(group.term);
-  metrics.raftRole.set(roleOf(stream));
-  metrics.leaderKnown.set(group.leader === undefined ? 0 : 1);
-  metrics.commitIndex.set(group.commitIndex);
-  metrics.appliedIndex.set(stream.state.appliedIndex);
-  metrics.lastIndex.set(group.tail.index);
-  metrics.logBytes.set(group.storedBytes);
-  metrics.logBeginIndex.set(group.begin.index);
-  metrics.firstCounter.set(stream.first.firstCounter);
-  metrics.matchIndex.reset();
-  metrics.replicationLag.reset();
-  for (const [peer, index] of group.matchIndexes() ?? []) {
-    metrics.matchIndex.set({ peer }, index);
-    metrics.replicationLag.set({ peer }, Math.max(0, group.tail.index - index));
+/** All streams are counted, and the oldest of the cluster have figures of their own: the same ones on every node. */
+function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics): void {
+  const all = [...streams.all];
+  const roles = all.map(roleOf);
+  for (const role of RAFT_ROLES) metrics.streams.set(role, roles.filter((each) => each === role).length);
+  metrics.membersAway.set(cluster.state.members.filter(({ isAway }) => isAway).length);
+  metrics.leaderlessStreams.set(all.filter(({ group }) => group.leader === undefined).length);
+  metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
+  for (const each of byStream(metrics)) each.reset();
+  const named = cluster.state.streams.length === 0 ? [DEFAULT] : cluster.state.streams;
+  for (const { name, group } of named.slice(0, LIMITS.measuredStreams)) {
+    const stream = streams.get(group);
+    if (stream !== undefined) mirrorStream(name, stream, metrics);
   }
-  mirrorConsumerGroups(stream, metrics);
 }
 
-function mirrorConsumerGroups({ group: { role }, state, consumers }: Stream, metrics: Metrics): void {
+/** Before the cluster's first leader has made the catalogue. */
+const DEFAULT = { name: DEFAULT_STREAM, group: DEFAULT_GROUP };
+
+function byStream(metrics: Metrics): readonly { reset(): void }[] {
+  const { raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag } = metrics;
+  const { streamBytes, logBeginIndex, firstCounter, consumerGroups } = metrics;
+  return [
+    ...[raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag],
+    ...[streamBytes, logBeginIndex, firstCounter],
+    ...Object.values(consumerGroups),
+  ];
+}
+
+function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
+  const { group } = stream;
+  const labels = { stream: name };
+  metrics.raftTerm.set(labels, group.term);
+  metrics.leaderKnown.set(labels, group.leader === undefined ? 0 : 1);
+  metrics.isLeader.set(labels, group.role === 'leader' ? 1 : 0);
+  metrics.commitIndex.set(labels, group.commitIndex);
+  metrics.appliedIndex.set(labels, stream.state.appliedIndex);
+  metrics.lastIndex.set(labels, group.tail.index);
+  metrics.streamBytes.set(labels, group.storedBytes);
+  metrics.logBeginIndex.set(labels, group.begin.index);
+  metrics.firstCounter.set(labels, stream.first.firstCounter);
+  for (const [peer, index] of group.matchIndexes() ?? []) {
+    metrics.matchIndex.set({ ...labels, peer }, index);
+    metrics.replicationLag.set({ ...labels, peer }, Math.max(0, group.tail.index - index));
+  }
+  if (group.role === 'leader') mirrorConsumerGroups(name, stream, metrics);
+}
+
+function mirrorConsumerGroups(stream: string, { state, consumers }: Stream, metrics: Metrics): void {
   const { lag, inFlight, parked, redelivered, skipped } = metrics.consumerGroups;
-  for (const each of [lag, inFlight, parked, redelivered, skipped]) each.reset();
-  if (role !== 'leader') return;
   for (const group of state.groups.all()) {
-    const labels = { group: group.name };
+    const labels = { stream, group: group.name };
     lag.set(labels, lagOf(group, state.nextCounter));
     inFlight.set(labels, consumers.figuresOf(group).inFlight);
     parked.set(labels, group.parked);

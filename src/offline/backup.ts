@@ -59,7 +59,7 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
   try {
     const folder = await BackupFolder.open(path);
     const { manifest } = folder;
-    if (manifest !== undefined && manifest.stream !== stream)
+    if (manifest !== undefined && manifest.stream.toLowerCase() !== stream.toLowerCase())
       throw new FlotillaError(
         'INVALID_ARGUMENT',
         `${path} is a backup of stream ${manifest.stream}: use another directory for ${stream}`,

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
 import { DEFAULT_STREAM, type EventId, formatEventId } from '../event/index.js';
-import { isHeldBy, streamNamed } from '../machine/cluster/index.js';
+import { type ClusterState, isHeldBy, streamNamed } from '../machine/cluster/index.js';
 import { StreamMachine } from '../machine/stream/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
@@ -109,10 +109,14 @@ async function withStoppedGroup<Result>(
   });
 }
 
+/** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */
+export function heldClusterState(held: HeldNode): Promise<ClusterState> {
+  return withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
+}
+
 /** By the catalogue, as the node has it. Throws NOT_FOUND where it has no such stream. */
 async function groupNamed(stream: string, held: HeldNode): Promise<GroupId> {
-  const state = await withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
-  const entry = streamNamed(state, stream);
+  const entry = streamNamed(await heldClusterState(held), stream);
   if (entry !== undefined && isHeldBy(entry, held.actor)) return entry.group;
   throw new FlotillaError('NOT_FOUND', `stream: this node has no stream ${JSON.stringify(stream)}`);
 }

@@ -1,5 +1,6 @@
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
 export { type BackupOptions, type BackupRun, type BackupSummary, backUp, verifyBackup } from './backup.js';
+export { type BackupAllOptions, backUpAll, backupsIn, type StreamBackup } from './backup-all.js';
 export { type DumpEnd, type DumpedEnd, type DumpSink, dumpNode, requireReached, requireSameActor } from './dump.js';
 export {
   inspectSurvivor,
@@ -9,6 +10,8 @@ export {
 } from './force-new-cluster.js';
 export type { StoppedNodeAddress } from './held-node.js';
 export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspectNode } from './inspect-node.js';
-export { type Restored, type RestorePoint, restoreFrom } from './restore.js';
+export { type Restored, type RestoredLog, restoreFrom } from './restore.js';
+export { restoreInto } from './restore-into.js';
+export type { RestorePoint } from './restore-point.js';
 export type { Damage, Remedy, VerifiedGroup } from './verify-group.js';
 export { type Verification, verifyNode } from './verify-node.js';

@@ -10,6 +10,7 @@ import {
   messageOf,
   type Term,
 } from '../base/index.js';
+import { streamOf } from '../machine/cluster/index.js';
 import type { HardState } from '../raft/index.js';
 import {
   groupIdsAmong,
@@ -21,6 +22,7 @@ import {
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker } from '../storage/log/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
+import { heldClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { SegmentScan } from './segment-scan.js';
@@ -37,6 +39,8 @@ export interface InspectedNode {
 
 export interface InspectedGroup {
   readonly group: GroupId;
+  /** What runs on it, by the catalogue; undefined for the cluster's own group, and where that can't be read. */
+  readonly stream: string | undefined;
   readonly incarnation: string | undefined;
   readonly hardState: HardState | string;
   readonly marker: Marker | string;
@@ -75,11 +79,16 @@ export interface InspectedCheckpoint {
  * reads all.
  */
 export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNode> {
-  return await withHeldNode(node, async ({ path, actor, scratchPath }) => {
+  return await withHeldNode(node, async (held) => {
+    const { path, actor, scratchPath } = held;
+    // Where the catalogue is damaged, the groups have to be told apart by their numbers.
+    const { streams } = await heldClusterState(held).catch(() => ({ streams: [] }));
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     const groups: InspectedGroup[] = [];
-    for (const group of groupIdsAmong(names))
-      groups.push(await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath));
+    for (const group of groupIdsAmong(names)) {
+      const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath);
+      groups.push({ ...found, stream: streamOf({ streams }, group)?.name });
+    }
     return { path, actor, identity: await identityOf(path), groups, bytes: await bytesIn(path) };
   });
 }
@@ -102,7 +111,11 @@ async function identityOf(path: string): Promise<ShownIdentity | string> {
   }
 }
 
-async function inspectGroup(path: string, group: GroupId, scratchPath: string): Promise<InspectedGroup> {
+async function inspectGroup(
+  path: string,
+  group: GroupId,
+  scratchPath: string,
+): Promise<Omit<InspectedGroup, 'stream'>> {
   const view = await viewGroup(nodeDisk, path, group);
   const segments: InspectedSegment[] = [];
   let membership: Membership | undefined;

@@ -129,16 +129,20 @@ function foundingOf(state: ClusterState, { actor, instance }: Seat, { clusterId,
   const { address = '' } = state.members.find((each) => sameSeat(each, { actor, instance })) ?? {};
   const streams = state.streams.flatMap((entry) => {
     const incarnation = incarnations.get(entry.group);
-    if (incarnation === undefined) return [];
+    // What was being restored is not known to be whole.
+    if (incarnation === undefined || entry.restoredBy !== undefined) return [];
     const { placement, ...stream } = { ...entry, incarnation };
     return placement === undefined
       ? stream
-      : { ...stream, placement: { wanted: placement.wanted, replicas: [actor], founders: [] } };
+      : {
+          ...stream,
+          placement: { wanted: placement.wanted, replicas: [actor], leader: actor, founders: [], later: [] },
+        };
   });
   return { clusterId, members: [{ actor, instance, address }], streams };
 }
 
-function tailAfterAll(tail: LogTail, records: readonly LogRecord[]): LogTail {
+export function tailAfterAll(tail: LogTail, records: readonly LogRecord[]): LogTail {
   const last = records.at(-1);
   return last === undefined ? tail : tailAfter(last);
 }

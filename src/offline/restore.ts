@@ -1,29 +1,32 @@
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
-import { actorId, FlotillaError, LIMITS } from '../base/index.js';
+import { actorId, FlotillaError, type GroupId, groupId, invalidArgument, LIMITS, term } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
-import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
-import { CLUSTER_KIND } from '../machine/cluster/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
-import { groupsPathOf, makeDirectories, newIdentity, nodePathOf, writeIdentity } from '../storage/directory/index.js';
+import {
+  groupsPathOf,
+  makeDirectories,
+  type NodeIdentity,
+  newIdentity,
+  nodePathOf,
+  writeIdentity,
+} from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
+import { EMPTY_LOG_TAIL, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
+import { backupsIn } from './backup-all.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
 import { isThere } from './held-node.js';
-import { aloneWith, beginNewCluster, openFolder, type StoppedFolder } from './new-cluster-membership.js';
-
-/** Up to where a log is restored. */
-export type RestorePoint =
-  /** Through the batch that holds this event. */
-  | { readonly kind: 'event'; readonly counter: number; readonly id?: EventId | undefined }
-  /** Up to the first batch with a later time; times need not rise from one to the next. */
-  | { readonly kind: 'time'; readonly utcMs: number };
+import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAll } from './new-cluster-membership.js';
+import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
 
 export interface RestoreOptions {
+  /** A backup of one stream, or of all that a cluster has. */
   readonly backupDirectory: string;
   readonly dataDir: string;
   readonly actor: number;
@@ -37,30 +40,46 @@ export interface RestoreOptions {
   readonly segmentBytes?: number;
 }
 
-/** What was made of a backup. */
+/** A node that was made of backups. */
 export interface Restored {
-  readonly backup: BackupSummary;
   readonly directory: string;
   readonly clusterId: string;
+  readonly streams: readonly RestoredLog[];
+}
+
+/** A stream of the new cluster. */
+export interface RestoredLog {
+  readonly stream: string;
   readonly incarnation: string;
+  readonly backup: BackupSummary;
   readonly firstCounter: number;
   readonly lastCounter: number;
 }
 
+/** Where a backup goes in the new cluster. */
+interface Source {
+  readonly backup: BackupFolder;
+  readonly stream: string;
+  readonly group: GroupId;
+  readonly incarnation: string;
+}
+
+type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly clusterId: string } };
+
 /**
- * Makes of a backup the only member of a new cluster: the records as they were,
- * then a membership of this node alone, in a later term. All is made in a folder
- * that no start looks at, and gets the node's name when it is complete: a crash
- * leaves no node, or the restored one. What a crash left is made anew.
+ * Makes of a backup the only member of a new cluster: the records as they were, then a membership of this node alone,
+ * in a later term. All is made in a folder that no start looks at, and gets the node's name when it is complete: a
+ * crash leaves no node, or the restored one. What a crash left is made anew. The backup of one stream becomes the
+ * stream `default`; of all streams, each has its name.
  *
- * Throws INVALID_ARGUMENT where the node's folder is there already or the point
- * is not in the backup, DATA_LOSS where the backup is damaged.
+ * Throws INVALID_ARGUMENT where the node's folder is there already or the point is not in the backup, DATA_LOSS where
+ * the backup is damaged.
  */
 export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const { dataDir, disk = nodeDisk } = options;
   const actor = actorId(options.actor);
-  const backup = await BackupFolder.open(resolve(options.backupDirectory));
-  const summary = summaryOf(backup.path, backup.requireManifest());
+  const clusterId = randomBytes(16).toString('hex');
+  const sources = await sourcesIn(options, clusterId);
   const parent = resolve(dataDir);
   const directory = nodePathOf(parent, actor);
   if (await isThere(directory))
@@ -74,14 +93,11 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (lock === undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
-    const clusterId = randomBytes(16).toString('hex');
-    const incarnation = incarnationOf(clusterId, summary.stream);
     const folder = { path, identity: { ...newIdentity(actor), clusterId }, disk };
-    const { begin, tail } = await fill(folder, backup, incarnation, options).finally(() => lock.release());
+    const streams = await fill(folder, sources, options).finally(() => lock.release());
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);
-    const counters = { firstCounter: begin.nextCounter, lastCounter: tail.nextCounter - 1 };
-    return { backup: summary, directory, clusterId, incarnation, ...counters };
+    return { directory, clusterId, streams };
   } catch (error) {
     // What can't be removed now is made anew by the next restore.
     await disk.remove(path).catch(() => undefined);
@@ -89,143 +105,83 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   }
 }
 
-/** `tail`: the last record that was restored; the membership of the new cluster follows it. */
-interface RestoredLog {
-  readonly begin: LogTail;
-  readonly tail: LogTail;
+async function sourcesIn({ backupDirectory, point }: RestoreOptions, clusterId: string): Promise<Source[]> {
+  const all = await backupsIn(backupDirectory);
+  if (all !== undefined && point !== undefined)
+    throw invalidArgument(
+      'through: this is a backup of all streams: restore one of them by itself, or all to their end',
+    );
+  const sources: Source[] = [];
+  let next = DEFAULT_GROUP + 1;
+  for (const path of all ?? [resolve(backupDirectory)]) {
+    const backup = await BackupFolder.open(path);
+    const manifest = backup.requireManifest();
+    requireWithin(backup, point);
+    const stream = all === undefined ? DEFAULT_STREAM : manifest.stream;
+    const group = stream === DEFAULT_STREAM ? DEFAULT_GROUP : groupId(next++);
+    sources.push({ backup, stream, group, incarnation: incarnationOf(clusterId, stream) });
+  }
+  if (sources.some(({ group }) => group === DEFAULT_GROUP)) return sources;
+  throw invalidArgument(`${backupDirectory} lacks the stream "${DEFAULT_STREAM}": back all streams up again`);
 }
 
-async function fill(
-  folder: StoppedFolder & { readonly identity: { readonly clusterId: string } },
-  backup: BackupFolder,
-  incarnation: string,
-  options: RestoreOptions,
-): Promise<RestoredLog> {
+async function fill(folder: NewNode, sources: readonly Source[], options: RestoreOptions): Promise<RestoredLog[]> {
   const { path, identity, disk } = folder;
   await disk.remove(groupsPathOf(path));
   await disk.makeDirectory(groupsPathOf(path));
-  const checkpoint = { ...(await backup.readCheckpoint()), incarnation };
-  const { before: begin, membership } = checkpoint;
-  requireWithin(backup, begin, options.point);
   const storage = await openFolder(folder, options.segmentBytes);
-  let tail: LogTail;
+  const streams: RestoredLog[] = [];
   try {
-    const group = DEFAULT_GROUP;
-    await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
-    // Without a record: the node founds its cluster when it starts.
-    await storage.createGroup({
-      group: CLUSTER_GROUP,
-      incarnation: incarnationOf(identity.clusterId, CLUSTER_GROUP_NAME),
-      machine: CLUSTER_KIND.name,
-      membership: aloneWith(identity),
-    });
-    const { term } = tailOf(backup.requireManifest());
-    const snapshot = begin.index > 0 ? { snapshot: checkpoint } : {};
-    await storage.persist([{ group, records: [], hardState: { term, vote: undefined }, ...snapshot }]);
-    tail = await restoreRecords(storage, begin, backup, options);
+    await found(storage, identity, sources);
+    for (const source of sources) streams.push(await restoreStream(storage, source, options));
   } finally {
     await storage.close();
   }
   await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
   await writeIdentity(path, identity, disk);
   await disk.syncDirectory(path);
-  return { begin, tail };
+  return streams;
 }
 
-/** Where the point is an event, it must be one of the backup's. */
-function requireWithin(backup: BackupFolder, begin: LogTail, point: RestorePoint | undefined): void {
-  if (point?.kind !== 'event') return;
-  const [first, last] = [begin.nextCounter, tailOf(backup.requireManifest()).nextCounter - 1];
-  if (point.counter >= first && point.counter <= last) return;
-  const held = last < first ? 'it has none' : `it has ${first} to ${last}`;
-  throw new FlotillaError('INVALID_ARGUMENT', `the backup has no event ${point.counter}: ${held}`);
+/** The new cluster's own group, with the record that names its member and its streams. */
+async function found(storage: LevelStorage, identity: NewNode['identity'], sources: readonly Source[]): Promise<void> {
+  const { clusterId, actor, instance } = identity;
+  const group = CLUSTER_GROUP;
+  const incarnation = incarnationOf(clusterId, CLUSTER_GROUP_NAME);
+  await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership: aloneWith(identity) });
+  const alone = { replicas: [actor], leader: actor, founders: [], later: [] };
+  const streams = sources
+    .map(({ stream: name, group: id, incarnation: own }): CatalogueEntry => {
+      const entry = { name, group: id, incarnation: own };
+      return id === DEFAULT_GROUP ? entry : { ...entry, placement: { wanted: LIMITS.streamReplicasDefault, ...alone } };
+    })
+    .sort((a, b) => a.group - b.group);
+  // Where the node is started, it says so itself.
+  const founding: Founding = { clusterId, members: [{ actor, instance, address: '' }], streams };
+  const payload = encodeContent(founding);
+  const unsealed = { kind: 'cluster', term: term(1), eventCount: 0, payloadBytes: payload.byteLength } as const;
+  const record = sealRecord(EMPTY_LOG_TAIL, unsealed, (target) => target.set(payload));
+  await storage.persist([{ group, records: [record], hardState: { term: record.term, vote: undefined } }]);
 }
 
-async function restoreRecords(
+async function restoreStream(
   storage: LevelStorage,
-  begin: LogTail,
-  backup: BackupFolder,
+  { backup, stream, group, incarnation }: Source,
   { point, onProgress }: RestoreOptions,
-): Promise<LogTail> {
-  let tail = begin;
-  for await (const records of backup.records()) {
-    let waiting: LogRecord[] = [];
-    let bytes = 0;
-    const write = async (): Promise<void> => {
-      await storage.persist([{ group: DEFAULT_GROUP, records: waiting }]);
-      waiting = [];
-      bytes = 0;
-      onProgress?.(tail.nextCounter - 1);
-    };
-    for (const record of records) {
-      const cut = point === undefined ? undefined : cutRecord(record, tail, point);
-      const kept = cut === undefined ? record : cut.kept;
-      if (kept !== undefined) {
-        waiting.push(kept);
-        tail = tailAfter(kept);
-        bytes += kept.bytes.byteLength;
-      }
-      if (cut !== undefined) {
-        // A time before all that there is was hardly meant.
-        if (tail.nextCounter === begin.nextCounter)
-          throw new FlotillaError('INVALID_ARGUMENT', 'the backup has no event that is so old');
-        await write();
-        return tail;
-      }
-      if (bytes >= LIMITS.writeGroupBytes) await write();
-    }
-    await write();
+): Promise<RestoredLog> {
+  const manifest = backup.requireManifest();
+  const checkpoint = { ...(await backup.readCheckpoint()), incarnation };
+  const { before, membership } = checkpoint;
+  await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
+  const snapshot = before.index > 0 ? { snapshot: checkpoint } : {};
+  const hardState = { term: tailOf(manifest).term, vote: undefined };
+  await storage.persist([{ group, records: [], hardState, ...snapshot }]);
+  let tail: LogTail = before;
+  for await (const records of recordsThrough(backup, point)) {
+    await storage.persist([{ group, records }]);
+    tail = tailAfterAll(tail, records);
+    onProgress?.(tail.nextCounter - 1);
   }
-  return tail;
-}
-
-/**
- * What is kept of the record in which the point lies: all of it, the batches
- * before the point, sealed anew, or nothing. Undefined where the point lies
- * behind the record, which is kept whole then. `before` is what it follows.
- */
-function cutRecord(
-  record: LogRecord,
-  before: LogTail,
-  point: RestorePoint,
-): { readonly kept: LogRecord | undefined } | undefined {
-  if (record.kind !== 'events') return undefined;
-  const batches = partsOf(record);
-  const count = point.kind === 'event' ? countThrough(batches, point) : countUntil(batches, point.utcMs);
-  if (count === undefined) return undefined;
-  if (count === batches.length) return { kept: record };
-  return { kept: count === 0 ? undefined : sealed(record, before, batches.slice(0, count)) };
-}
-
-function countThrough(
-  batches: readonly StoredBatch[],
-  { counter, id }: RestorePoint & { kind: 'event' },
-): number | undefined {
-  const position = batches.findIndex(({ header }) => counter < header.baseCounter + header.count);
-  const batch = batches[position];
-  if (batch === undefined) return undefined;
-  if (id !== undefined && batch.header.actor !== id.actor) {
-    const there = formatEventId({ counter: id.counter, actor: batch.header.actor });
-    throw new FlotillaError(
-      'INVALID_ARGUMENT',
-      `event ${counter} of the backup is ${there}, not ${formatEventId(id)}: is it the id of another stream?`,
-    );
-  }
-  return position + 1;
-}
-
-function countUntil(batches: readonly StoredBatch[], utcMs: number): number | undefined {
-  const position = batches.findIndex(({ header }) => header.timestampMs > utcMs);
-  return position === -1 ? undefined : position;
-}
-
-function sealed({ kind, term }: LogRecord, before: LogTail, batches: readonly StoredBatch[]): LogRecord {
-  const payload = Buffer.concat(batches.map(({ bytes }) => bytes));
-  const eventCount = batches.reduce((sum, { header }) => sum + header.count, 0);
-  const timestampMs = Math.max(...batches.map(({ header }) => header.timestampMs));
-  return sealRecord(
-    before,
-    { kind, term, eventCount, payloadBytes: payload.byteLength, appendedMs: timestampMs },
-    (target) => target.set(payload),
-  );
+  const counters = { firstCounter: before.nextCounter, lastCounter: tail.nextCounter - 1 };
+  return { stream, incarnation, backup: summaryOf(backup.path, manifest), ...counters };
 }

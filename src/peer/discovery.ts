@@ -1,6 +1,6 @@
 import { actorId, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
 import type { Clock, Logger, Timer } from '../group/index.js';
-import { RpcClient } from '../rpc/index.js';
+import { type ChannelSecurity, RpcClient } from '../rpc/index.js';
 import { type NodeKey, proto } from '../wire/index.js';
 import type { Introduction } from './founding.js';
 import { askOnce, CallerHandshake } from './handshake.js';
@@ -29,6 +29,11 @@ export type DiscoveryClient = Pick<RpcDiscoveryClient, 'introduce' | 'join' | 'k
 /** Asks addresses which node listens there, with a connection for each while it is asked again and again. */
 export class RpcDiscoveryClient {
   private readonly clients = new Map<string, RpcClient<typeof proto.PeerServiceDefinition>>();
+  private readonly security: ChannelSecurity | undefined;
+
+  constructor(security: ChannelSecurity | undefined) {
+    this.security = security;
+  }
 
   /** Rejects where no node answers. */
   async introduce(address: string, request: proto.IntroduceRequest): Promise<proto.IntroduceResponse> {
@@ -59,7 +64,8 @@ export class RpcDiscoveryClient {
   }
 
   private clientOf(address: string): RpcClient<typeof proto.PeerServiceDefinition> {
-    const client = this.clients.get(address) ?? new RpcClient(proto.PeerServiceDefinition, address);
+    const { security } = this;
+    const client = this.clients.get(address) ?? new RpcClient(proto.PeerServiceDefinition, address, { security });
     this.clients.set(address, client);
     return client;
   }
@@ -75,8 +81,12 @@ export class RpcDiscoveryClient {
 }
 
 /** Throws NOT_READY unless this node reaches `joiner` where it says that it is. */
-export async function requireReachable(joiner: Member, self: Member): Promise<void> {
-  const discovery = new RpcDiscoveryClient();
+export async function requireReachable(
+  joiner: Member,
+  self: Member,
+  security: ChannelSecurity | undefined,
+): Promise<void> {
+  const discovery = new RpcDiscoveryClient(security);
   try {
     const met = await meet(discovery, joiner.address, self);
     if (met.self.instance === joiner.instance) return;
@@ -147,6 +157,8 @@ export interface PeerDiscoveryOptions {
   readonly onFound: (node: Member) => void;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** How nodes of this cluster call each other; absent: unencrypted. */
+  readonly security?: ChannelSecurity | undefined;
   /** For tests. Default: over gRPC. */
   readonly discovery?: DiscoveryClient;
 }
@@ -165,7 +177,7 @@ export class PeerDiscovery {
 
   constructor(options: PeerDiscoveryOptions) {
     this.options = options;
-    this.discovery = options.discovery ?? new RpcDiscoveryClient();
+    this.discovery = options.discovery ?? new RpcDiscoveryClient(options.security);
   }
 
   start(): void {

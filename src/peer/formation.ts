@@ -1,5 +1,6 @@
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
 import type { Logger } from '../group/index.js';
+import type { ChannelSecurity } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import {
   type Application,
@@ -61,6 +62,8 @@ export interface FormationOptions {
   readonly store: FormationStore;
   readonly peerAddresses: readonly string[];
   readonly logger: Logger;
+  /** How nodes of this cluster call each other; absent: unencrypted. */
+  readonly security?: ChannelSecurity | undefined;
   /** Tests give another one. Default: over gRPC. */
   readonly discovery?: DiscoveryClient;
   /** Tests give a shorter one. */
@@ -98,7 +101,7 @@ export class Formation {
 
   constructor(options: FormationOptions) {
     this.options = options;
-    this.discovery = options.discovery ?? new RpcDiscoveryClient();
+    this.discovery = options.discovery ?? new RpcDiscoveryClient(options.security);
     this.roundMs = options.roundMs ?? ROUND_MS;
     this.told = [options.self];
   }

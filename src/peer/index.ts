@@ -5,4 +5,4 @@ export { CallerHandshake } from './handshake.js';
 export { type BootMemory, InboundStreams } from './inbound-streams.js';
 export { PeerLinks, type PeerLinksOptions } from './links.js';
 export { mayHear, mayTell } from './peer.js';
-export type { AnswerRelayed, InboundRelay, OutboundRelay } from './relay.js';
+export type { AnswerRelayed, InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from './relay.js';

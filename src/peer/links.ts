@@ -28,7 +28,7 @@ import type { Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
 import { mayTell, Peer, PeerConnection } from './peer.js';
 import { type LogRefusal, PeerServer, type PeerServerOptions, refusalsTo } from './peer-server.js';
-import type { OutboundRelay } from './relay.js';
+import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
 
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
   /** Counts this node's starts, durably; at least 1. */
@@ -171,7 +171,7 @@ export class PeerLinks implements NodeTransport, RecordSource {
   }
 
   /** Passes a client's call on to the node that leads its stream. Throws NO_LEADER where the link to it is down. */
-  relay(to: ActorId, call: proto.RelayedCall, options: { readonly isLasting: boolean }): OutboundRelay {
+  relay(to: ActorId, call: RelayedCall, options: RelayOptions): OutboundRelay {
     const relay = this.peers.get(to)?.bulk.streams?.relay(call, options);
     if (relay !== undefined) return relay;
     throw new FlotillaError('NO_LEADER', `the link to the leader, actor ${to}, is down; nothing was done: try again`);
@@ -210,7 +210,8 @@ export class PeerLinks implements NodeTransport, RecordSource {
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is no peer of this node`);
     // A connection of its own: records that are sought again must not hold up those that are new.
-    const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address);
+    const { security } = this.options;
+    const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
     try {
       const handshake = new CallerHandshake(this.helloTo(peer.member, 'bulk'), this.options.key, 'FetchRecords');
       const call = client.duplex('fetchRecords', { metadata: handshake.metadata, timeoutMs: LIMITS.repairFetchMs });
@@ -232,12 +233,13 @@ export class PeerLinks implements NodeTransport, RecordSource {
   }
 
   private connection(link: LinkKind, peer: Peer): PeerConnection {
-    const { key, events, logger, onFatal } = this.options;
+    const { key, security, events, logger, onFatal } = this.options;
     const { actor } = peer.member;
     return new PeerConnection({
       addresses: () => peer.addresses.all,
       hello: () => this.helloTo(peer.member, link),
       key,
+      security,
       vouchers: () => this.ownVouchers(),
       queueBytes: link === 'control' ? LIMITS.peerControlBytes : LIMITS.peerBulkBytes,
       onState: (state) => {

@@ -12,12 +12,12 @@ import {
 } from '../base/index.js';
 import { NO_PRODUCER } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
-import { type ClientDuplex, type ClientReadable, RpcClient } from '../rpc/index.js';
+import { type ChannelSecurity, type ClientDuplex, type ClientReadable, RpcClient } from '../rpc/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
 import { conditionsToProto, frameOf, type NodeKey, proto, stampToProto } from '../wire/index.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
-import { OutboundRelay } from './relay.js';
+import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.js';
 
 interface PendingForward {
   readonly bytes: number;
@@ -26,6 +26,8 @@ interface PendingForward {
 }
 
 export interface OutboundOptions {
+  /** How nodes of this cluster call each other; undefined: unencrypted. */
+  readonly security: ChannelSecurity | undefined;
   readonly key: NodeKey;
   /** They make this node a member for a peer whose log does not name it yet. */
   readonly vouchers: () => proto.Voucher[];
@@ -60,7 +62,7 @@ export class OutboundStreams {
   constructor(address: string, hello: Hello, options: OutboundOptions) {
     this.options = options;
     this.hello = hello;
-    this.client = connectionTo(address);
+    this.client = connectionTo(address, options);
     const handshake = new CallerHandshake(hello, options.key, 'Deliver');
     const delivering = this.client.duplex('deliver', handshake);
     this.delivering = delivering;
@@ -132,18 +134,17 @@ export class OutboundStreams {
     pending.reject(new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message));
   }
 
-  /**
-   * Passes a client's call on. One that lasts has a connection of its own: where its client is slow, it must not hold
-   * up what else the peer answers. Two of its messages may be on their way.
-   */
-  relay(call: proto.RelayedCall, { isLasting }: { readonly isLasting: boolean }): OutboundRelay {
+  /** Passes a client's call on. Of one that lasts two messages may be on their way. */
+  relay(call: RelayedCall, options: RelayOptions): OutboundRelay {
     const { key, vouchers } = this.options;
     return new OutboundRelay(call, {
+      ...options,
       to: this.hello.wanted.actor,
-      client: isLasting ? connectionTo(this.client.address, 2 * LIMITS.readResponseBytes) : this.client,
+      client: options.isLasting
+        ? connectionTo(this.client.address, this.options, 2 * LIMITS.readResponseBytes)
+        : this.client,
       handshake: new CallerHandshake(this.hello, key, 'Relay'),
       vouchers,
-      ownsClient: isLasting,
     });
   }
 
@@ -207,9 +208,13 @@ export class OutboundStreams {
   }
 }
 
-function connectionTo(address: string, windowBytes?: number): RpcClient<typeof proto.PeerServiceDefinition> {
+function connectionTo(
+  address: string,
+  { security }: Pick<OutboundOptions, 'security'>,
+  windowBytes?: number,
+): RpcClient<typeof proto.PeerServiceDefinition> {
   const keepalive = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
-  return new RpcClient(proto.PeerServiceDefinition, address, { ...keepalive, windowBytes });
+  return new RpcClient(proto.PeerServiceDefinition, address, { ...keepalive, windowBytes, security });
 }
 
 /** A node that has not proved to be the peer must not make this one set its data aside, or leave the cluster. */

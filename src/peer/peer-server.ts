@@ -1,7 +1,7 @@
 import { type ActorId, type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
 import { compileConditions } from '../event/index.js';
 import type { Logger } from '../group/index.js';
-import type { CallContext, DuplexStream } from '../rpc/index.js';
+import type { CallContext, ChannelSecurity, DuplexStream } from '../rpc/index.js';
 import type { PeerEvents } from '../stream/index.js';
 import {
   clockMessageFromProto,
@@ -35,6 +35,8 @@ export interface PeerServerOptions {
    */
   readonly onFatal: (error: FlotillaError) => void;
   readonly logger: Logger;
+  /** How nodes of this cluster call each other; absent: unencrypted. */
+  readonly security?: ChannelSecurity | undefined;
 }
 
 type ForwardOutcome = NonNullable<proto.ForwardResponse['outcome']>;
@@ -157,7 +159,12 @@ export class PeerServer {
   ): Promise<void> {
     const inbound = await this.greet(call, 'Relay', true);
     try {
-      await answerRelayed(stream, inbound, (proof) => this.letIn(inbound, proof, () => undefined), answer);
+      await answerRelayed(
+        stream,
+        { inbound, sentAfterMs: call.sentAfterMs },
+        (proof) => this.letIn(inbound, proof, () => undefined),
+        answer,
+      );
     } finally {
       this.options.streams.forget(inbound);
     }
@@ -190,7 +197,7 @@ export class PeerServer {
       const { actor, instance, address } = handshake.hello;
       handshake.requireProof(request.proof);
       const predecessor = predecessorIn(request, handshake);
-      await requireReachable({ actor, instance, address }, self);
+      await requireReachable({ actor, instance, address }, self, this.options.security);
       return await takeIn({ actor, instance, address }, predecessor);
     });
     await stream.send({ clusterId, members: members.map(memberToProto), vouchers: vouchers.map(voucherToProto) });

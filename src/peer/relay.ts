@@ -1,19 +1,32 @@
 import { type ActorId, type ErrorCode, FlotillaError } from '../base/index.js';
-import type { ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
-import type { proto } from '../wire/index.js';
+import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
+import { decodePlainData, encodePlainData, type proto } from '../wire/index.js';
 import type { CallerHandshake } from './handshake.js';
 import type { InboundStream } from './inbound-streams.js';
+
+const NOTHING = new Uint8Array(0);
 
 /** How the other node says that it has done nothing: it does not let this one in, or is stopping. */
 const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BACK', 'REMOVED', 'SHUTTING_DOWN']);
 
-export interface OutboundRelayOptions {
+/** What a client asks of a node that can't answer it, and who the client is. */
+export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal' | 'permissions'> {
+  /** Plain data, as is all that is said later. */
+  readonly request: unknown;
+}
+
+export interface RelayOptions {
+  /** It has a connection of its own: where its client is slow, it must not hold up what else the peer answers. */
+  readonly isLasting: boolean;
+  /** Aborted when nobody waits for the answer any more. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface OutboundRelayOptions extends RelayOptions {
   readonly to: ActorId;
   readonly client: RpcClient<typeof proto.PeerServiceDefinition>;
   readonly handshake: CallerHandshake;
   readonly vouchers: () => proto.Voucher[];
-  /** The connection is for this call alone, and goes with it. */
-  readonly ownsClient: boolean;
 }
 
 /** A client's call that this node has passed on to another. */
@@ -28,29 +41,30 @@ export class OutboundRelay {
     this.onSent = resolve;
   });
 
-  constructor(call: proto.RelayedCall, options: OutboundRelayOptions) {
-    const { client, handshake, vouchers, ownsClient } = options;
+  constructor(call: RelayedCall, options: OutboundRelayOptions) {
+    const { client, handshake, vouchers, isLasting, signal } = options;
     this.options = options;
-    this.stream = client.duplex('relay', handshake);
+    this.stream = client.duplex('relay', { metadata: handshake.metadata, signal });
     const prove = (): void => {
       this.isSent = true;
-      void this.stream.send({ proof: handshake.proof(vouchers()), call, member: undefined });
+      const request = encodePlainData(call.request);
+      void this.stream.send({ proof: handshake.proof(vouchers()), call: { ...call, request }, said: NOTHING });
       this.onSent();
     };
     handshake.answerOn(this.stream, prove, (refusal) => {
       this.refusal = refusal;
       this.stream.cancel();
     });
-    if (ownsClient) void this.stream.ended.then(() => client.close());
+    if (isLasting) void this.stream.ended.then(() => client.close());
   }
 
   /**
    * Takes in what the other node answers, until it ends the call. Rejects as it refuses the call, with NO_LEADER where
    * it certainly has not looked at it, and with OUTCOME_UNKNOWN where that can't be said.
    */
-  async receive(onResponse: OnMessage<proto.RelayResponse>): Promise<void> {
+  async receive(onAnswer: OnMessage<unknown>): Promise<void> {
     try {
-      await this.stream.receive(onResponse);
+      await this.stream.receive(({ said }) => onAnswer(decodePlainData(said)));
     } catch (error) {
       const failure = this.refusal ?? error;
       if (!(failure instanceof FlotillaError)) throw failure;
@@ -60,10 +74,10 @@ export class OutboundRelay {
     }
   }
 
-  /** What a member says after it has asked to join, and the call has gone out. As `ClientDuplex.send`. */
-  send(member: proto.ConsumeRequest, written?: () => void): Promise<void> | undefined {
-    if (!this.isSent) return this.sent.then(() => this.send(member, written));
-    return this.stream.send({ proof: undefined, call: undefined, member }, written);
+  /** What the client says further, once the call has gone out. As `ClientDuplex.send`. */
+  send(said: unknown, written?: () => void): Promise<void> | undefined {
+    if (!this.isSent) return this.sent.then(() => this.send(said, written));
+    return this.stream.send({ proof: undefined, call: undefined, said: encodePlainData(said) }, written);
   }
 
   cancel(): void {
@@ -72,12 +86,15 @@ export class OutboundRelay {
 }
 
 /** A call that another node has passed on to this one. */
-export interface InboundRelay {
+export interface InboundRelay extends Pick<CallContext, 'sentAfterMs'> {
   readonly from: ActorId;
-  readonly call: proto.RelayedCall;
-  /** What a member says after it has joined. As `DuplexStream.receive`; nothing is taken in before. */
-  receive(onRequest: OnMessage<proto.ConsumeRequest>): Promise<void>;
-  send(response: proto.RelayResponse): Promise<void> | undefined;
+  readonly call: RelayedCall;
+  /** Aborted when nobody waits for the answer any more. */
+  readonly signal: AbortSignal;
+  /** What the client says further. As `DuplexStream.receive`; nothing is taken in before. */
+  receive(onSaid: OnMessage<unknown>): Promise<void>;
+  /** As `ServerStream.send`. */
+  send(answer: unknown): Promise<void> | undefined;
 }
 
 /** Answers a call that was passed on. */
@@ -89,30 +106,40 @@ export type AnswerRelayed = (relay: InboundRelay) => Promise<void>;
  */
 export async function answerRelayed(
   stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
-  inbound: InboundStream,
+  { inbound, sentAfterMs }: Pick<InboundRelay, 'sentAfterMs'> & { readonly inbound: InboundStream },
   letIn: (proof: proto.Proof | undefined) => Promise<void>,
   answer: AnswerRelayed,
 ): Promise<void> {
-  let take: OnMessage<proto.ConsumeRequest> | undefined;
+  let take: OnMessage<unknown> | undefined;
+  const left = new AbortController();
   await new Promise<void>((resolve, reject) => {
     const begin = ({ call }: proto.RelayRequest): Promise<void> =>
       new Promise((listening) => {
         if (call === undefined) throw new FlotillaError('INVALID_ARGUMENT', 'call: is missing');
-        const receive: InboundRelay['receive'] = (onRequest) => {
-          take = onRequest;
-          listening();
-          return received;
+        const relay: InboundRelay = {
+          from: inbound.caller.actor,
+          call: { ...call, request: decodePlainData(call.request) },
+          signal: left.signal,
+          sentAfterMs,
+          receive: (onSaid) => {
+            take = onSaid;
+            listening();
+            return received;
+          },
+          send: (said) => stream.send({ said: encodePlainData(said) }),
         };
-        const send: InboundRelay['send'] = (response) => stream.send(response);
-        answer({ from: inbound.caller.actor, call, receive, send }).then(resolve, reject);
+        answer(relay).then(resolve, reject);
       });
     const received = inbound.lasting(
       stream.receive((request) => {
         if (take === undefined) return letIn(request.proof).then(() => begin(request));
-        return request.member === undefined ? undefined : take(request.member);
+        return take(decodePlainData(request.said));
       }),
     );
     // A regular end is the caller's business: the answer is still to come.
-    received.catch(reject);
+    received.catch((error: unknown) => {
+      left.abort(error);
+      reject(error);
+    });
   });
 }

@@ -28,6 +28,7 @@ import {
 import type { TermStart } from './log-shape.js';
 import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
 import { isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
+import { isQuorum } from './quorum.js';
 import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
 import { startTransfer } from './transfer.js';
@@ -145,6 +146,19 @@ export class RaftCore {
     return watchedPeers(this.server);
   }
 
+  /** The next {@link tick} begins a campaign that may be won. */
+  isCampaignDue(nowMs: number): boolean {
+    const { role, electionDeadlineMs } = this.server;
+    return role.name !== 'leader' && !this.isQuiesced && nowMs >= electionDeadlineMs && this.mayWin;
+  }
+
+  /** This server stands for election and may win, or has won and not committed anything yet. */
+  get isCampaigning(): boolean {
+    const { role, commitIndex } = this.server;
+    if (role.name === 'leader') return commitIndex < role.noopIndex;
+    return role.name !== 'follower' && this.mayWin;
+  }
+
   /** Lets time pass: heartbeats, elections, time-outs. */
   tick(nowMs: number): void {
     this.observe(nowMs);
@@ -204,6 +218,13 @@ export class RaftCore {
   expectLeader(nowMs: number): void {
     this.observe(nowMs);
     if (this.server.role.name === 'follower') wakeFollower(this.server, this.server.role);
+  }
+
+  /** The leader should have been heard by now. It may be gone, and with it what is sent there. */
+  isLeaderOverdue(nowMs: number): boolean {
+    const { role, leaderHeardMs, settings } = this.server;
+    if (role.name !== 'follower' || role.leader === undefined || role.quiescence === 'quiesced') return false;
+    return nowMs - leaderHeardMs > Math.max(settings.electionTimeoutMs / 4, 2 * settings.heartbeatIntervalMs);
   }
 
   /**
@@ -353,6 +374,13 @@ export class RaftCore {
     const { output } = this.server;
     this.server.output = new Output();
     return output;
+  }
+
+  /** A quorum can hear this server, as far as the driver has told. */
+  private get mayWin(): boolean {
+    const { mayCampaign, configuration, self, openLinks, silentPeers } = this.server;
+    const hears = (actor: ActorId): boolean => actor === self || (openLinks.has(actor) && !silentPeers.has(actor));
+    return mayCampaign && isQuorum(configuration, hears);
   }
 
   private get leading(): LeaderRole | undefined {

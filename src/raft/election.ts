@@ -64,13 +64,15 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
   if (request.preVote) {
     const granted = upToDate && request.term > server.term && !server.hearsLeader();
     server.send(from, { type: 'vote-response', term: granted ? request.term : server.term, granted, preVote: true });
+    // Of two that ask each other at once only one goes on, or they would split the votes.
+    if (granted && server.role.name === 'pre-candidate' && from > server.self) backDown(server);
     return;
   }
   const free = server.vote === undefined || server.vote === from;
   const granted = request.term === server.term && free && upToDate && server.role.name === 'follower';
   if (granted) {
     server.setHardState({ term: server.term, vote: from });
-    server.resetElectionDeadline(server.settings.electionTimeoutMs, server.settings.electionTimeoutMs);
+    server.awaitLeader();
   }
   server.send(from, { type: 'vote-response', term: server.term, granted, preVote: false });
 }

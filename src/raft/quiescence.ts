@@ -1,14 +1,17 @@
 import type { ActorId } from '../base/index.js';
 import { isJoint, isVoter, membersOf } from './configuration.js';
 import type { Heartbeat, Message } from './messages.js';
+import type { Progress } from './progress.js';
+import { isQuorum } from './quorum.js';
 import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
 
 /*
  * A group in which nothing happens quiesces: no heartbeats, no election timer.
  * CockroachDB's quiescence and TiKV's hibernation are the models; here the
- * followers are asked, and the leader quiesces only when all of them have.
+ * followers are asked, and the leader quiesces only when all of them have that
+ * are there. The return of one wakes it, and so does a loss that leaves no quorum.
  *
- * The leader asks with a heartbeat round, when every member holds all that there
+ * The leader asks with a heartbeat round, when each of them holds all that there
  * is, and was told that it is committed. A follower that agrees stops its election
  * timer and says so. A lost question or answer leaves the leader awake, and its next
  * heartbeat wakes the followers that have quiesced already; a late answer names
@@ -51,16 +54,37 @@ export function followerQuiesced(server: ServerState, role: LeaderRole, follower
 export function quiesceOnceAgreed(server: ServerState, role: LeaderRole): void {
   const { quiescence } = role;
   if (quiescence.name !== 'asking') return;
-  const allAgreed = [...role.progress.keys()].every((follower) => quiescence.agreed.has(follower));
+  const allAgreed = [...role.progress].every(
+    ([follower, progress]) => quiescence.agreed.has(follower) || !isPresent(server, follower, progress),
+  );
   if (allAgreed && hasNothingToDo(server, role)) role.quiescence = QUIESCED;
 }
 
+/** The follower can be reached, and its node was heard lately. */
+function isPresent(server: ServerState, follower: ActorId, progress: Progress): boolean {
+  return progress.linkOpen && !server.silentPeers.has(follower);
+}
+
 /**
- * The leader counts on being heard and answered again. No follower is blamed for its silence while it was not to speak.
+ * A follower is about to be lost. A leader that has quiesced need not look into it as long as a quorum is there without
+ * that one: all groups of a node learn of it at once.
+ */
+export function followerLost(server: ServerState, role: LeaderRole, lost: ActorId): void {
+  const remains = (actor: ActorId): boolean => {
+    const progress = role.progress.get(actor);
+    return actor === server.self || (actor !== lost && progress !== undefined && isPresent(server, actor, progress));
+  };
+  if (!isQuorum(server.configuration, remains)) wakeLeader(server, role);
+}
+
+/**
+ * The leader counts on being heard and answered again. No follower that is there is blamed for its silence while it was
+ * not to speak.
  */
 export function wakeLeader(server: ServerState, role: LeaderRole): void {
   if (role.quiescence.name === 'quiesced') {
-    for (const progress of role.progress.values()) progress.lastHeardMs = server.nowMs;
+    for (const [follower, progress] of role.progress)
+      if (isPresent(server, follower, progress)) progress.lastHeardMs = server.nowMs;
     role.heartbeatDueMs = nextHeartbeatMs(server);
   }
   role.quiescence = AWAKE;
@@ -86,12 +110,15 @@ function hasNothingToDo(server: ServerState, role: LeaderRole): boolean {
   // A learner waits to be made a voter, and a leader that does not vote is about to leave.
   if (isJoint(configuration) || configuration.learners.length > 0 || !isVoter(configuration, server.self)) return false;
   if (role.progress.size !== membersOf(configuration).length - 1) return false;
+  const present = new Set([server.self]);
   for (const [follower, progress] of role.progress) {
-    if (!progress.linkOpen || server.silentPeers.has(follower) || progress.state !== 'replicate') return false;
-    if (progress.diskPressure !== 'ok') return false;
+    if (!isPresent(server, follower, progress)) continue;
+    present.add(follower);
+    if (progress.state !== 'replicate' || progress.diskPressure !== 'ok') return false;
     if (progress.matchIndex !== log.lastIndex || progress.commitIndexSent !== commitIndex) return false;
   }
-  return true;
+  // A leader without a quorum has to step down.
+  return isQuorum(configuration, (actor) => present.has(actor));
 }
 
 // The followers
@@ -114,7 +141,7 @@ export function wakeFollower(server: ServerState, role: FollowerRole): void {
   if (role.quiescence !== 'quiesced') return;
   role.quiescence = 'waking';
   server.leaderHeardMs = server.nowMs;
-  server.resetElectionDeadline(server.settings.electionTimeoutMs, server.settings.electionTimeoutMs);
+  server.awaitLeader();
 }
 
 /**
@@ -157,14 +184,15 @@ export function watchedPeers({ role }: ServerState): ActorId[] {
 export function peerPresenceChanged(server: ServerState, peer: ActorId, state: 'present' | 'silent'): void {
   const { role, settings, nowMs } = server;
   if (state === 'present') {
-    server.silentPeers.delete(peer);
+    // It may lack what came up meanwhile.
+    if (server.silentPeers.delete(peer) && role.name === 'leader') wakeLeader(server, role);
     return;
   }
   server.silentPeers.add(peer);
   if (role.name === 'leader') {
     const progress = role.progress.get(peer);
     if (progress === undefined) return;
-    wakeLeader(server, role);
+    followerLost(server, role, peer);
     progress.lastHeardMs = Math.min(progress.lastHeardMs, nowMs - settings.electionTimeoutMs);
   } else if (role.name === 'follower' && role.leader === peer && role.quiescence === 'quiesced') {
     role.quiescence = 'waking';

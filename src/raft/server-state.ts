@@ -6,7 +6,7 @@ import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
 
 export interface Settings {
-  /** A follower campaigns after between one and two of these without a leader. */
+  /** A follower campaigns after one of these without a leader, and up to a quarter more. */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   /** Per follower. */
@@ -239,7 +239,16 @@ export class ServerState {
     } else {
       this.role.quiescence = 'awake';
     }
-    this.resetElectionDeadline(this.settings.electionTimeoutMs, this.settings.electionTimeoutMs);
+    this.awaitLeader();
+  }
+
+  /**
+   * Gives a leader an election time-out to be heard. All that wait for the next leader lose what is added at random, so
+   * that is little: of two that campaign at once even so, one stands back (`handleVoteRequest`).
+   */
+  awaitLeader(): void {
+    const { electionTimeoutMs } = this.settings;
+    this.resetElectionDeadline(electionTimeoutMs, electionTimeoutMs / 4);
   }
 
   /** Nothing is heard of the leader any more; the role and the term stay. */

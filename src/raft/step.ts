@@ -10,7 +10,7 @@ import {
   startHeartbeatRound,
 } from './leader.js';
 import { isPreVote, leaderOf, type Message } from './messages.js';
-import { askLeaderToSpeak, wakeByCampaign, wakeFollower, wakeLeader, wakesLeader } from './quiescence.js';
+import { askLeaderToSpeak, followerLost, wakeByCampaign, wakeFollower, wakesLeader } from './quiescence.js';
 import type { FollowerRole, ServerState } from './server-state.js';
 
 /**
@@ -121,7 +121,7 @@ export function linkChanged(server: ServerState, peer: ActorId, state: LinkChang
   if (role.name === 'leader') {
     const progress = role.progress.get(peer);
     if (progress === undefined) return;
-    wakeLeader(server, role);
+    if (state !== 'open') followerLost(server, role, peer);
     progress.linkOpen = state === 'open';
     progress.restart();
     if (state === 'open') startHeartbeatRound(server, role);

@@ -28,23 +28,35 @@ export class Allowance {
    * first.
    */
   take(amount: number, signal?: AbortSignal): Promise<void> | undefined {
-    if (this.waiting.size > 0 || this.left <= 0) return this.wait(amount, signal);
+    if (!this.isOpen) return this.wait(amount, signal);
     this.left -= amount;
     return undefined;
   }
 
   give(amount: number): void {
     this.left += amount;
-    for (const next of this.waiting) {
-      if (this.left <= 0) return;
-      this.left -= next.amount;
-      next.end();
-    }
+    if (this.waiting.size > 0) setImmediate(this.next);
   }
 
-  /** Whether there is something left. */
+  /**
+   * Lets one go on, with the promises that it sets going: it may take more than it has asked for, which shows only
+   * then, and must not be left to the next one as well.
+   */
+  private readonly next = (): void => {
+    const [first] = this.waiting;
+    if (first === undefined || this.left <= 0) return;
+    this.left -= first.amount;
+    first.end();
+    setImmediate(this.next);
+  };
+
+  /** Whether the next caller gets something at once. */
   get isOpen(): boolean {
-    return this.left > 0;
+    return this.left > 0 && this.waiting.size === 0;
+  }
+
+  get isUsedUp(): boolean {
+    return this.left <= 0;
   }
 
   /** It turned out to be so much more, which could not be known before: the next caller waits for it. */

@@ -1,12 +1,12 @@
 import {
   Client,
   connectivityState,
-  credentials,
   type CallOptions as GrpcCallOptions,
   type Metadata,
   type ServiceDefinition,
 } from '@grpc/grpc-js';
 import { FlotillaError, LIMITS, present } from '../base/index.js';
+import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
 import { ClientDuplex, ClientReadable, cancelWith, offTheStack, ReadAhead } from './client-call.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelBounds, clientOptions } from './connections.js';
@@ -24,6 +24,8 @@ export interface CallOptions {
 export interface ConnectionOptions extends ChannelBounds {
   /** What connections have in common that may meet only one cluster. */
   readonly cluster?: ClusterPin | undefined;
+  /** Default: that of `cluster`. */
+  readonly security?: ChannelSecurity | undefined;
 }
 
 /**
@@ -37,6 +39,7 @@ export class RpcClient<Service extends RpcService> {
   private readonly client: Client;
   private readonly dialling = new Dialling();
   private readonly cluster: ClusterPin;
+  private readonly security: ChannelSecurity;
   /** Calls that have not ended. */
   private calls = 0;
   private closed = false;
@@ -44,11 +47,14 @@ export class RpcClient<Service extends RpcService> {
   /** `address` is HOST:PORT. */
   constructor(service: Service, address: string, options: ConnectionOptions = {}) {
     this.cluster = options.cluster ?? new ClusterPin();
+    this.security = options.security ?? this.cluster.security;
     this.methods = toServiceDefinition(service);
     this.address = address;
     const channel = this.dialling.channelTo(address);
-    this.client = new Client(channel.target, credentials.createInsecure(), {
+    const security = channelPartsOf(this.security);
+    this.client = new Client(channel.target, security.credentials, {
       ...clientOptions(options),
+      ...security.options,
       ...channel.options,
     });
   }
@@ -160,7 +166,7 @@ export class RpcClient<Service extends RpcService> {
   }
 
   private metadata({ metadata }: CallOptions): Metadata {
-    return metadataOf({ ...this.cluster.headers, ...metadata });
+    return metadataOf({ ...this.security.headers, ...this.cluster.headers, ...metadata });
   }
 
   /** What a call takes whose responses are a stream. */

@@ -1,4 +1,5 @@
 import { FlotillaError } from '../base/index.js';
+import { type ChannelSecurity, NO_SECURITY } from './channel-security.js';
 
 /**
  * Names a cluster: in the headers of an answer, that of the node that gives it; in those of a request, the only one
@@ -8,7 +9,13 @@ export const CLUSTER_HEADER = 'flotilla-cluster-id';
 
 /** The cluster that a client has met first, on whichever connection. It takes no answer of another one. */
 export class ClusterPin {
+  /** How all these connections get in. */
+  readonly security: ChannelSecurity;
   private clusterId: string | undefined;
+
+  constructor(security: ChannelSecurity = NO_SECURITY) {
+    this.security = security;
+  }
 
   /** Whether a node has ever answered. */
   get isMet(): boolean {

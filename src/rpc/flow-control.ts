@@ -129,7 +129,7 @@ type Sender = Pick<ResponseSender<unknown>, 'endStalled'>;
 
 /**
  * What some calls have encoded and their connections have not yet taken. Each call may have a fair part of the whole.
- * The calls of one connection are among those of its peer's address, and these among those of the server.
+ * The calls of a caller on one connection are among all of that caller, and these among those of the server.
  */
 export class UnsentResponses {
   private readonly limitBytes: number;
@@ -161,7 +161,8 @@ export class UnsentResponses {
 
   /** Undefined where something may be sent at once, else a promise of that. */
   whenOpen(signal: () => AbortSignal): Promise<void> | undefined {
-    const waiting = this.capacity.take(0, this.capacity.isOpen ? undefined : signal());
+    // A reader asks again after it has waited. If it then queued behind the others, none would ever go on.
+    const waiting = this.capacity.isUsedUp ? this.capacity.take(0, signal()) : undefined;
     if (waiting === undefined) return this.outer?.whenOpen(signal);
     return this.endStalledDuring(waiting).then(() => this.outer?.whenOpen(signal));
   }
@@ -200,7 +201,7 @@ export class UnsentResponses {
 
   private endStalled(): void {
     for (const [sender, movedMs] of this.senders) {
-      if (this.capacity.isOpen || performance.now() - movedMs < LIMITS.unsentStallMs) return;
+      if (!this.capacity.isUsedUp || performance.now() - movedMs < LIMITS.unsentStallMs) return;
       sender.endStalled();
     }
   }
@@ -234,9 +235,14 @@ export class ResponseSender<Message> {
     this.outgoing = new Outgoing(options.sink, () => this.bytes < this.unsent.bytesPerCall);
   }
 
+  /** Undefined where a response would leave at once, else a promise of that: until then it would wait in memory. */
+  whenOpen(): Promise<void> | undefined {
+    return this.unsent.whenOpen(this.options.signal);
+  }
+
   /** Undefined where the next response may follow at once, else a promise of that. Rejects once the call is broken. */
   send(message: Message): Promise<void> | undefined {
-    const waiting = this.unsent.whenOpen(this.options.signal);
+    const waiting = this.whenOpen();
     if (waiting === undefined) return this.write(message);
     return observed(waiting.then(() => this.write(message)));
   }

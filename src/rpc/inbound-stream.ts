@@ -1,15 +1,19 @@
 import { EventEmitter } from 'node:events';
-import type {
-  OutgoingHttpHeaders,
-  ServerHttp2Session,
-  ServerHttp2Stream,
-  ServerStreamResponseOptions,
+import {
+  constants,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+  type ServerStreamResponseOptions,
 } from 'node:http2';
-import { type ByteBudget, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
+import { type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
+import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
-import { callerGone, refuseStream, withCode } from './status.js';
+import type { UnsentResponses } from './flow-control.js';
+import type { Credentials } from './server-security.js';
+import { callerGone, refuseStream, resetStream, withCode } from './status.js';
 
 /** What precedes each message: whether it is compressed, and its length. */
 const PREFIX_BYTES = 5;
@@ -32,19 +36,26 @@ export interface InboundMessage {
 
 /** What is known of a method before any byte of its request. */
 export interface InboundMethod {
-  /** Whether the caller may send more than one message. */
+  /** Whether the caller may send more than one message, and may get more than one. */
   readonly requestStream: boolean;
+  readonly responseStream: boolean;
   /**
    * Its handler is not ours, and takes messages as grpc-js hands them over: it knows nothing of refused and compressed
    * ones.
    */
   readonly standard: boolean;
+  /** Whom it lets in where there is security: nodes alone, callers that say who they are, or everybody. */
+  readonly admits: 'nodes' | 'callers' | 'everybody';
 }
 
 export interface InboundStreamOptions extends InboundMethod {
   readonly stream: ServerHttp2Stream;
+  readonly caller: Caller;
+  /** What the caller has shown of itself. */
+  readonly credentials: Credentials;
   readonly compression: Compression | undefined;
-  readonly budget: ByteBudget;
+  /** What the connection may hold for this caller. */
+  readonly budgets: Budgets;
   /** Runs what a call's end sets going when there is time for it. */
   readonly inTurn: (step: () => void) => void;
   /** Monotonic: the caller began the stream later than this. */
@@ -65,6 +76,9 @@ export interface InboundStreamOptions extends InboundMethod {
  */
 export class InboundStream extends EventEmitter implements Evictable {
   readonly sentAfterMs: number;
+  readonly caller: Caller;
+  /** What the connection has not yet taken for this caller. */
+  readonly unsent: UnsentResponses;
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
   /** Messages that have arrived and were not taken; grpc-js knows of the first `given`. */
@@ -87,6 +101,8 @@ export class InboundStream extends EventEmitter implements Evictable {
   constructor(options: InboundStreamOptions) {
     super();
     this.sentAfterMs = options.sentAfterMs;
+    this.caller = options.caller;
+    this.unsent = options.budgets.unsent;
     this.options = options;
     this.stream = options.stream;
     this.stream.on('data', (chunk: Buffer) => this.onData(chunk));
@@ -141,7 +157,7 @@ export class InboundStream extends EventEmitter implements Evictable {
 
   /** Ends the call at once, with what was handed over for its caller and not taken. */
   close(code: number): void {
-    this.stream.close(code);
+    resetStream(this.stream, code);
   }
 
   sendTrailers(headers: OutgoingHttpHeaders): void {
@@ -160,7 +176,7 @@ export class InboundStream extends EventEmitter implements Evictable {
 
   /** The caller calls this once the message's bytes are no longer needed. */
   release({ heldBytes }: InboundMessage): void {
-    if (heldBytes > 0) this.options.budget.give(heldBytes);
+    if (heldBytes > 0) this.options.budgets.inbound.give(heldBytes);
   }
 
   evict(): void {
@@ -169,6 +185,23 @@ export class InboundStream extends EventEmitter implements Evictable {
       'the node holds as many bytes of requests as it may, and none of them has been on its way for longer than ' +
         'this one: nothing was done, try again',
     );
+  }
+
+  /**
+   * Ends a call that lasts once its caller would not be let in any more: behind the answers to what it has sent, if it
+   * sends more than one message.
+   */
+  reauthenticate(authenticate: (credentials: Credentials) => unknown): void {
+    const { requestStream, responseStream, credentials } = this.options;
+    if (!responseStream) return;
+    try {
+      authenticate(credentials);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      // A caller reads this code as UNAVAILABLE, asks again, and hears why it is refused.
+      if (!requestStream) this.close(constants.NGHTTP2_REFUSED_STREAM);
+      else if (this.state === 'open') this.refuse(error.code, error.message);
+    }
   }
 
   private onData(chunk: Buffer): void {
@@ -190,8 +223,8 @@ export class InboundStream extends EventEmitter implements Evictable {
   }
 
   private begin(): void {
-    const { standard, compression } = this.options;
-    const bytesMax = standard ? LIMITS.standardRequestBytes : MESSAGE_BYTES_MAX;
+    const { standard, admits, compression } = this.options;
+    const bytesMax = standard || admits === 'everybody' ? LIMITS.standardRequestBytes : MESSAGE_BYTES_MAX;
     this.missingBytes = this.prefix.readUInt32BE(1);
     if (this.missingBytes > bytesMax)
       this.refuse(
@@ -211,10 +244,10 @@ export class InboundStream extends EventEmitter implements Evictable {
     this.arrivingBytes += bytes;
     if (!this.listed && (this.missingBytes > 0 || !this.options.requestStream)) {
       this.listed = true;
-      this.options.budget.list(this);
+      this.options.budgets.inbound.list(this);
     }
     // The stream that has to let go may be this one.
-    if (!this.options.budget.take(bytes) && this.state === 'open') this.evict();
+    if (!this.options.budgets.inbound.take(bytes) && this.state === 'open') this.evict();
   }
 
   private arrived(): void {
@@ -311,7 +344,7 @@ export class InboundStream extends EventEmitter implements Evictable {
 
   private dropArriving(): void {
     this.unlist();
-    this.options.budget.give(this.arrivingBytes);
+    this.options.budgets.inbound.give(this.arrivingBytes);
     this.arrivingBytes = 0;
     this.pieces = [];
   }
@@ -326,7 +359,7 @@ export class InboundStream extends EventEmitter implements Evictable {
   private unlist(): void {
     if (!this.listed) return;
     this.listed = false;
-    this.options.budget.unlist(this);
+    this.options.budgets.inbound.unlist(this);
   }
 
   /** Code that is still handed something of this call hears that the caller is gone. */

@@ -1,12 +1,38 @@
-import type { Http2Server, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
+import {
+  constants,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
-import { assert, ByteBudget, ConnectionLimit, FlotillaError, invalidArgument, LIMITS, present } from '../base/index.js';
+import {
+  assert,
+  type Caller,
+  CallLimit,
+  ConnectionLimit,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  NOBODY,
+  present,
+} from '../base/index.js';
 import { isCompression } from '../wire/index.js';
 import { CallPace } from './call-pace.js';
+import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
-import { UnsentResponses } from './flow-control.js';
+import type { UnsentResponses } from './flow-control.js';
 import { type InboundMethod, InboundStream } from './inbound-stream.js';
-import { refuseStream } from './status.js';
+import {
+  type Credentials,
+  hasClusterKey,
+  type OnAnswered,
+  type OnConnected,
+  type ServerSecurity,
+  UNPROTECTED,
+  whenExpired,
+} from './server-security.js';
+import { refuseStream, resetStream } from './status.js';
 
 const COMPRESSION_HEADER = 'grpc-encoding';
 
@@ -22,18 +48,9 @@ const PING_MS = 100;
 /** What grpc-js does with a stream. */
 type StreamListener = (stream: ServerHttp2Stream | InboundStream, headers: IncomingHttpHeaders) => void;
 
-/** What comes in from one address, and goes out to it. */
-interface Address {
-  readonly budget: ByteBudget;
-  readonly unsent: UnsentResponses;
-  connections: number;
-}
-
 interface Connection {
-  readonly budget: ByteBudget;
-  readonly unsent: UnsentResponses;
-  /** Under way. */
-  calls: number;
+  readonly budgets: ConnectionBudgets;
+  readonly hasClusterKey: boolean;
   /**
    * The caller has sent later than this what arrives now. That may have been on its way for long: it waited in a
    * network that was cut, or this process was paused. But it was sent after the connection began, because a caller
@@ -42,6 +59,20 @@ interface Connection {
    */
   sentAfterMs: number;
   isPinged: boolean;
+  /** `onConnected` has heard of it. */
+  isTold: boolean;
+}
+
+interface InboundOptions {
+  /** The cluster that the node belongs to, once there is one. */
+  readonly clusterId?: (() => string | undefined) | undefined;
+  /** Default: everybody may call. */
+  readonly security?: Pick<ServerSecurity, 'authenticate'> | undefined;
+  /** See `RpcServerOptions`. */
+  readonly metered?: ((caller: Caller) => Caller) | undefined;
+  /** Hears of calls that are refused at the door. */
+  readonly onAnswered?: OnAnswered | undefined;
+  readonly onConnected?: OnConnected | undefined;
 }
 
 /**
@@ -51,18 +82,30 @@ interface Connection {
 export class Inbound {
   private readonly methods = new Map<string, InboundMethod>();
   private readonly streams = new Map<string, InboundStream>();
-  private readonly node = new ByteBudget(LIMITS.inboundBytes);
-  private readonly unsent = new UnsentResponses(LIMITS.unsentBytes);
-  private readonly addresses = new Map<string, Address>();
+  private readonly budgets = new CallerBudgets();
   private readonly connections = new WeakMap<ServerHttp2Session, Connection>();
   private readonly pace = new CallPace();
   private readonly limit = new ConnectionLimit<ServerHttp2Session>(LIMITS.connections);
+  private readonly calls = new CallLimit<ServerHttp2Session>(LIMITS.calls);
   private readonly clusterId: () => string | undefined;
+  private readonly security: Pick<ServerSecurity, 'authenticate'>;
+  private readonly metered: (caller: Caller) => Caller;
+  private readonly onAnswered: OnAnswered | undefined;
+  private readonly onConnected: OnConnected | undefined;
   private lastStream = 0;
 
-  /** `clusterId`: the cluster that this node belongs to, once there is one. */
-  constructor(clusterId: () => string | undefined) {
+  constructor({
+    clusterId = () => undefined,
+    security = UNPROTECTED,
+    metered = (caller) => caller,
+    onAnswered,
+    onConnected,
+  }: InboundOptions) {
     this.clusterId = clusterId;
+    this.security = security;
+    this.metered = metered;
+    this.onAnswered = onAnswered;
+    this.onConnected = onConnected;
   }
 
   add(path: string, method: InboundMethod): void {
@@ -83,12 +126,20 @@ export class Inbound {
     server.on('stream', (stream, headers) => {
       // Until its turn nobody else listens.
       stream.on('error', () => undefined);
-      this.pace.run(stream.session ?? stream, () => {
+      const session = stream.session as ServerHttp2Session | undefined;
+      // Told of a moment later, when its connection may be gone.
+      if (session === undefined || !this.mayBegin(stream, session)) return;
+      this.pace.run(session, () => {
         // Its caller may have given it up before its turn.
-        if (!stream.destroyed) this.onStream(stream, headers, handle);
+        if (!stream.destroyed) this.onStream(stream, session, headers, handle);
       });
     });
     server.on('session', (session) => this.onSession(session));
+  }
+
+  /** Ends the calls that last of those who would not be let in any more. */
+  reauthenticate(): void {
+    for (const stream of this.streams.values()) this.reauthenticateCall(stream);
   }
 
   /** Everything that comes on this call was sent after this time, of `performance.now()`. */
@@ -103,34 +154,46 @@ export class Inbound {
     return this.streams.get(String(metadata.get(STREAM_HEADER)[0]));
   }
 
-  /** What the connection of a call has not yet taken, of all its calls. */
+  /** What the connection of a call has not yet taken, of all calls of its caller. */
   unsentOf(metadata: Metadata): UnsentResponses {
-    const session = this.streamOf(metadata)?.session;
-    return (session === undefined ? undefined : this.connections.get(session)?.unsent) ?? this.unsent;
+    return this.streamOf(metadata)?.unsent ?? this.budgets.node.unsent;
   }
 
   private onSession(session: ServerHttp2Session): void {
     session.setLocalWindowSize(LIMITS.flowControlWindowBytes);
-    const address = session.socket.remoteAddress ?? '';
-    const shared = this.addresses.get(address) ?? {
-      budget: new ByteBudget(LIMITS.inboundBytesPerAddress, this.node),
-      unsent: new UnsentResponses(LIMITS.unsentBytesPerAddress, this.unsent),
-      connections: 0,
-    };
-    this.addresses.set(address, shared);
-    shared.connections++;
+    const budgets = this.budgets.connected(session.socket.remoteAddress ?? '');
     session.once('close', () => {
       this.limit.closed(session);
-      shared.connections--;
-      if (shared.connections === 0) this.addresses.delete(address);
+      this.calls.closed(session);
+      budgets.close();
     });
-    const budget = new ByteBudget(LIMITS.inboundBytesPerConnection, shared.budget);
-    const unsent = new UnsentResponses(LIMITS.unsentBytesPerConnection, shared.unsent);
-    this.connections.set(session, { budget, unsent, calls: 0, sentAfterMs: performance.now(), isPinged: false });
+    this.connections.set(session, {
+      budgets,
+      hasClusterKey: hasClusterKey(session),
+      sentAfterMs: performance.now(),
+      isPinged: false,
+      isTold: false,
+    });
     this.limit.opened(session);
   }
 
-  private onStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, handle: StreamListener): void {
+  private mayBegin(stream: ServerHttp2Stream, session: ServerHttp2Session): boolean {
+    this.limit.busy(session);
+    stream.once('close', () => {
+      if (this.calls.end(session)) this.limit.rested(session);
+    });
+    if (this.calls.begin(session)) return true;
+    // Not while the connection still takes in what began it.
+    setImmediate(() => resetStream(stream, constants.NGHTTP2_REFUSED_STREAM));
+    return false;
+  }
+
+  private onStream(
+    stream: ServerHttp2Stream,
+    session: ServerHttp2Session,
+    headers: IncomingHttpHeaders,
+    handle: StreamListener,
+  ): void {
     const path = String(headers[':path']);
     const method = this.methods.get(path);
     const encoding = String(headers[COMPRESSION_HEADER] ?? 'identity');
@@ -145,29 +208,80 @@ export class Inbound {
       refuseStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
       return;
     }
+    const connection = present(this.connections.get(session), 'a session is told before its streams');
+    const credentials = { authorization: headers.authorization, hasClusterKey: connection.hasClusterKey };
+    const peer = `${session.socket.remoteAddress}:${session.socket.remotePort}`;
+    let caller: Caller;
+    try {
+      caller = this.callerOf(credentials, method, peer);
+    } catch (error) {
+      const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
+      this.onAnswered?.(path, { caller: NOBODY, peer }, code);
+      refuseStream(stream, error);
+      return;
+    }
     const clusterId = this.clusterId();
     const wanted = headers[CLUSTER_HEADER];
     if (clusterId !== undefined && wanted !== undefined && wanted !== clusterId) {
       refuseStream(stream, foreignCluster('this node belongs to', clusterId, String(wanted)));
       return;
     }
-    const session = present(stream.session, 'a stream that begins has a session') as ServerHttp2Session;
-    const connection = present(this.connections.get(session), 'a session is told before its streams');
-    const { budget, sentAfterMs } = connection;
-    connection.calls++;
-    this.limit.busy(session);
+    if (method.admits !== 'nodes') this.tellOf(session, connection, caller);
+    const budgets = connection.budgets.begin(caller);
+    if (budgets === undefined) {
+      const why = `${caller.principal} has as many calls under way at this node as it may: use another one`;
+      refuseStream(stream, new FlotillaError('TOO_MANY_REQUESTS', why));
+      return;
+    }
+    const { sentAfterMs } = connection;
     const inTurn = (step: () => void): void => this.pace.run(session, step);
-    const inbound = new InboundStream({ ...method, stream, compression, budget, inTurn, sentAfterMs, clusterId });
+    const inbound = new InboundStream({
+      ...method,
+      stream,
+      caller,
+      credentials,
+      compression,
+      budgets,
+      inTurn,
+      sentAfterMs,
+      clusterId,
+    });
     const id = String(++this.lastStream);
     this.streams.set(id, inbound);
+    const cancelExpiry = whenExpired(caller, () => this.reauthenticateCall(inbound));
+    const late =
+      caller === NOBODY ? setTimeout(() => inbound.close(constants.NGHTTP2_CANCEL), LIMITS.logInMs) : undefined;
     stream.once('close', () => {
       this.streams.delete(id);
-      if (--connection.calls === 0) this.limit.rested(session);
+      budgets.ended();
+      cancelExpiry();
+      clearTimeout(late);
     });
     // grpc-js takes messages as they are, and those that are compressed are inflated where there is a bound.
     delete headers[COMPRESSION_HEADER];
     headers[STREAM_HEADER] = id;
     handle(inbound, headers);
+  }
+
+  private tellOf(session: ServerHttp2Session, connection: Connection, caller: Caller): void {
+    if (connection.isTold || caller === NOBODY) return;
+    connection.isTold = true;
+    const onClosed = this.onConnected?.(caller);
+    if (onClosed !== undefined) session.once('close', onClosed);
+  }
+
+  private reauthenticateCall(stream: InboundStream): void {
+    stream.reauthenticate((credentials) => this.security.authenticate(credentials));
+  }
+
+  /** Throws UNAUTHENTICATED, and PERMISSION_DENIED where the method is for nodes and a client calls it. */
+  private callerOf(credentials: Credentials, { admits }: InboundMethod, address: string): Caller {
+    const { authorization, hasClusterKey } = credentials;
+    const isProtected = this.security !== UNPROTECTED;
+    if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey) return NOBODY;
+    const caller = this.metered({ ...this.security.authenticate(credentials), address });
+    if (admits !== 'nodes' || hasClusterKey || !isProtected) return caller;
+    throw new FlotillaError('PERMISSION_DENIED', 'only nodes with the key of this cluster may call this');
   }
 
   /** So that later calls on a connection that stands for long have a recent time, too. */

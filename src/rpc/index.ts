@@ -1,6 +1,18 @@
 export { Allowance } from './allowance.js';
+export { CallPace } from './call-pace.js';
+export {
+  AUTHORITY_NAME,
+  type ChannelSecurity,
+  type ChannelSecurityOptions,
+  channelPartsOf,
+  channelSecurity,
+  type Identity,
+  NO_SECURITY,
+  NODE_NAME,
+  renewChannelSecurity,
+} from './channel-security.js';
 export { type CallOptions, RpcClient } from './client.js';
-export { ClientDuplex, ClientReadable } from './client-call.js';
+export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
 export { ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';
 export type { OnMessage } from './flow-control.js';

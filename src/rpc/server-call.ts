@@ -9,10 +9,11 @@ import type {
   StatusObject,
   UntypedHandleCall,
 } from '@grpc/grpc-js';
-import { assert, FlotillaError } from '../base/index.js';
+import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY } from '../base/index.js';
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
 import type { Inbound } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
+import type { OnAnswered } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
 import { callerGone, metadataOf, statusFromError, textOf } from './status.js';
 
@@ -22,6 +23,8 @@ export interface CallContext {
   metadata(key: string): string | undefined;
   /** Aborted when the caller went away, cancelled, or its deadline passed; not by a regular end. */
   readonly signal: AbortSignal;
+  /** Who calls, as the door has found out. */
+  readonly caller: Caller;
   /** IP:PORT of the caller. */
   readonly peer: string;
   /** Everything that comes on this call was sent after this time, of `performance.now()`. */
@@ -36,6 +39,11 @@ export interface ServerStream<Response> {
    * lets it through. Rejects with CANCELLED when the caller is gone.
    */
   send(message: Response): Promise<void> | undefined;
+}
+
+export interface ResponseStream<Response> extends ServerStream<Response> {
+  /** Undefined where a message would leave at once, else a promise of that: an earlier one waits in memory. */
+  whenOpen(): Promise<void> | undefined;
 }
 
 export interface DuplexStream<Request, Response> extends ServerStream<Response> {
@@ -54,7 +62,7 @@ type SurfaceCall = EventEmitter &
 type UnaryHandler<Request, Response> = (request: Request, call: CallContext) => Promise<Response>;
 type ServerStreamHandler<Request, Response> = (
   request: Request,
-  stream: ServerStream<Response>,
+  stream: ResponseStream<Response>,
   call: CallContext,
 ) => Promise<void>;
 type DuplexHandler<Request, Response> = (stream: DuplexStream<Request, Response>, call: CallContext) => Promise<void>;
@@ -78,18 +86,23 @@ export type Handlers<Service extends RpcService> = {
 export type OnInternalError = (error: unknown, method: string) => void;
 
 class Call implements CallContext {
+  readonly caller: Caller;
+  /** The request, where the call has one, once it is known. */
+  request: unknown;
   private readonly surface: SurfaceCall;
   private readonly inbound: Inbound;
-  private readonly onInternalError: OnInternalError;
+  private readonly support: CallSupport;
   private readonly listeners: ((error: Error) => void)[] = [];
   private controller: AbortController | undefined;
   /** `gone`: the caller is no longer there. `ended`: answered. */
   private state: 'open' | 'gone' | 'ended' = 'open';
 
-  constructor(surface: SurfaceCall, { inbound, onInternalError }: CallSupport) {
+  constructor(surface: SurfaceCall, support: CallSupport) {
+    const { inbound } = support;
     this.surface = surface;
     this.inbound = inbound;
-    this.onInternalError = onInternalError;
+    this.support = support;
+    this.caller = inbound.streamOf(surface.metadata)?.caller ?? NOBODY;
     // grpc-js also emits this after a regular end.
     surface.once('cancelled', () => this.leave());
     if (surface.cancelled) this.leave();
@@ -134,8 +147,14 @@ class Call implements CallContext {
 
   /** The status that `error` is answered with. */
   failure(error: unknown): StatusObject {
-    if (!(error instanceof FlotillaError)) this.onInternalError(error, this.surface.getPath());
+    if (!(error instanceof FlotillaError)) this.support.onInternalError(error, this.surface.getPath());
+    this.tell(error instanceof FlotillaError ? error.code : 'INTERNAL');
     return statusFromError(error);
+  }
+
+  /** Tells the log of who did what. */
+  tell(code: ErrorCode | 'OK'): void {
+    this.support.onAnswered?.(this.surface.getPath(), this, code, this.request);
   }
 
   private leave(): void {
@@ -151,6 +170,7 @@ export interface CallSupport {
   readonly inbound: Inbound;
   readonly decoder: RequestDecoder;
   readonly onInternalError: OnInternalError;
+  readonly onAnswered: OnAnswered | undefined;
   /** For a method that streams its responses and takes one request. */
   readonly encode: (response: unknown) => Uint8Array;
 }
@@ -172,8 +192,9 @@ export function answerWith(handler: unknown, method: RpcMethod, support: CallSup
 function unaryCall(handler: AnyHandler, support: CallSupport): handleUnaryCall<Buffer, unknown> {
   return (surface, callback) => {
     const call = new Call(surface, support);
-    withRequest(surface, support, (request) => handler(request, call)).then(
+    withRequest(call, surface, support, (request) => handler(request, call)).then(
       (response) => {
+        call.tell('OK');
         if (call.end()) callback(null, response);
       },
       (error: unknown) => {
@@ -186,6 +207,7 @@ function unaryCall(handler: AnyHandler, support: CallSupport): handleUnaryCall<B
 
 /** The request's bytes count as held until the handler has ended: what is made of them may consist of views. */
 async function withRequest<Result>(
+  call: Call,
   { metadata }: { readonly metadata: Metadata },
   { inbound, decoder }: CallSupport,
   handler: (request: unknown) => Promise<Result>,
@@ -193,7 +215,8 @@ async function withRequest<Result>(
   const stream = inbound.streamOf(metadata);
   const message = stream?.take() ?? CALLER_GONE;
   try {
-    return await handler(await decoder.decode(message));
+    call.request = await decoder.decode(message);
+    return await handler(call.request);
   } finally {
     stream?.release(message);
   }
@@ -214,7 +237,7 @@ function serverStreamCall(handler: AnyHandler, support: CallSupport): handleServ
     // Emitted after every end: a call that was answered may still have something that its connection has not taken.
     surface.once('cancelled', () => responses.release());
     void settle(call, surface, responses.outgoing, () =>
-      withRequest(surface, support, (request) => handler(request, responses, call)),
+      withRequest(call, surface, support, (request) => handler(request, responses, call)),
     );
   };
 }
@@ -271,5 +294,6 @@ async function settle(
     if (call.end()) surface.emit('error', status);
     return;
   }
+  call.tell('OK');
   if (call.end()) surface.end();
 }

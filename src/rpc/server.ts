@@ -1,18 +1,26 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
-import { createServer, type Server as NetServer, type Socket } from 'node:net';
+import type { Server as NetServer, Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
-import { assert, type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
+import { assert, type Caller, type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
 import { filesOfDescriptorSet, requestSchemas } from '../wire/index.js';
 import { http2ServersOf, raiseStreamWindows, SERVER_OPTIONS } from './connections.js';
 import { Inbound } from './inbound.js';
 import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
+import {
+  type Credentials,
+  listenerOf,
+  type OnAnswered,
+  type OnConnected,
+  type ServerSecurity,
+  UNPROTECTED,
+} from './server-security.js';
 import {
   type LargeRequests,
   methodPath,
@@ -22,9 +30,18 @@ import {
   toServiceDefinition,
 } from './service.js';
 
+export { ResponseSender, UnsentResponses } from './flow-control.js';
+export { ServerCertificates } from './server-certificates.js';
+export { limitHandshakes, whenExpired } from './server-security.js';
+export { type Credentials, type OnAnswered, type OnConnected, type ServerSecurity, UNPROTECTED };
+
 export interface RpcServerOptions {
   /** The cluster that the node belongs to, once there is one: a call that is meant for another is refused. */
   readonly clusterId?: () => string | undefined;
+  /** Absent: connections are plain, and every caller may do everything. */
+  readonly security?: ServerSecurity | undefined;
+  /** Makes a caller into that of one call, which counts against its rate limits. */
+  readonly metered?: (caller: Caller) => Caller;
   /** Decodes the requests that may take long. */
   readonly largeRequests?: LargeRequests;
   /**
@@ -32,6 +49,9 @@ export interface RpcServerOptions {
    * them: end the process.
    */
   readonly onInternalError: OnInternalError;
+  readonly onAnswered?: OnAnswered;
+  /** Of clients; nodes are not told of. */
+  readonly onConnected?: OnConnected | undefined;
 }
 
 /** A gRPC server: services of ours, reflection and the standard health service on one port. */
@@ -46,31 +66,49 @@ export class RpcServer {
 
   constructor(options: RpcServerOptions) {
     this.options = options;
-    this.inbound = new Inbound(options.clusterId ?? (() => undefined));
+    this.inbound = new Inbound(options);
     this.server = new Server(SERVER_OPTIONS);
     raiseStreamWindows(this.server);
     this.health.addToServer(this.server);
     const descriptorSet = readDescriptorSet();
     this.schemas = requestSchemas(descriptorSet);
     addReflection(this.server, descriptorSet);
-    for (const [path, requestStream] of STANDARD_METHODS) this.inbound.add(path, { requestStream, standard: true });
+    for (const [path, requestStream] of STANDARD_METHODS)
+      this.inbound.add(path, { requestStream, responseStream: true, standard: true, admits: 'callers' });
   }
 
   /**
    * Adds a service. A handler's FlotillaError becomes its status, with the trailers `flotilla-code` and
    * `flotilla-leader`; anything else it throws becomes INTERNAL without details, and is told to `onInternalError`.
+   * Where there is security, `forNodes` lets in only who has the cluster's key, and `open` names the methods that take
+   * also who does not say who it is: NOBODY.
    */
-  add<Service extends RpcService>(service: Service, handlers: Handlers<Service>): void {
+  add<Service extends RpcService>(
+    service: Service,
+    handlers: Handlers<Service>,
+    {
+      forNodes = false,
+      open = [],
+    }: { readonly forNodes?: boolean; readonly open?: readonly (keyof Handlers<Service>)[] } = {},
+  ): void {
     const { inbound } = this;
-    const { onInternalError, largeRequests } = this.options;
+    const { onInternalError, onAnswered, largeRequests } = this.options;
     const implementation: Record<string, UntypedHandleCall> = {};
     for (const [key, method] of Object.entries(service.methods)) {
       const path = methodPath(service, method);
       const schema = present(this.schemas.get(path), `${path} is not in the compiled protocol; npm run generate`);
       const decoder = new RequestDecoder(path, method, schema, largeRequests);
       const encode = (response: unknown): Buffer => serialise(method.responseType, response);
-      implementation[key] = answerWith(handlers[key], method, { inbound, decoder, onInternalError, encode });
-      inbound.add(path, { requestStream: method.requestStream, standard: false });
+      implementation[key] = answerWith(handlers[key], method, {
+        inbound,
+        decoder,
+        onInternalError,
+        onAnswered,
+        encode,
+      });
+      const { requestStream, responseStream } = method;
+      const admits = forNodes ? 'nodes' : open.includes(key) ? 'everybody' : 'callers';
+      inbound.add(path, { requestStream, responseStream, standard: false, admits });
     }
     this.server.addService(toServiceDefinition(service, onInternalError), implementation);
     this.services.push(service.fullName);
@@ -85,8 +123,13 @@ export class RpcServer {
     assert(this.listener === undefined, 'a server listens once');
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     for (const http2Server of http2ServersOf(this.server)) this.inbound.standBefore(http2Server);
-    this.listener = new Listener((socket) => injector.injectConnection(socket));
+    this.listener = new Listener(this.options.security, (socket) => injector.injectConnection(socket));
     return await this.listener.listen(host, port);
+  }
+
+  /** Called when credentials were revoked: ends the lasting calls of those who had no others. */
+  reauthenticate(): void {
+    this.inbound.reauthenticate();
   }
 
   /** What the standard health service answers, for the whole server and each service. */
@@ -141,10 +184,12 @@ function readDescriptorSet(): Uint8Array {
 class Listener {
   private readonly servers: NetServer[] = [];
   private readonly sockets = new Set<Socket>();
+  private readonly security: ServerSecurity | undefined;
   private readonly onConnection: (socket: Socket) => void;
   private ended: Promise<unknown> = Promise.resolve();
 
-  constructor(onConnection: (socket: Socket) => void) {
+  constructor(security: ServerSecurity | undefined, onConnection: (socket: Socket) => void) {
+    this.security = security;
     this.onConnection = onConnection;
   }
 
@@ -183,7 +228,11 @@ class Listener {
 
   /** After {@link stop}: resolves when no connection is left, or after `timeoutMs`. */
   async connectionsEnded(timeoutMs: number): Promise<void> {
-    await Promise.race([this.ended, setTimeout(timeoutMs, undefined, { ref: false })]);
+    const over = new AbortController();
+    // A connection that is left may keep the process from ending no more than this does.
+    const late = setTimeout(timeoutMs, undefined, { signal: over.signal }).catch(() => undefined);
+    await Promise.race([this.ended, late]);
+    over.abort();
   }
 
   destroyConnections(): void {
@@ -191,8 +240,7 @@ class Listener {
   }
 
   private async bind(address: string, port: number): Promise<number> {
-    const server = createServer({ noDelay: true });
-    server.on('connection', (socket) => this.accept(socket));
+    const server = listenerOf(this.security, (socket) => this.accept(socket));
     server.listen(port, address);
     await once(server, 'listening');
     this.servers.push(server);

@@ -5,6 +5,8 @@ import { ERRORS, type ErrorCode, FlotillaError, isErrorCode } from '../base/inde
 /** Trailers of a failed call: our stable code, and HOST:PORT of the leader where it is known. */
 const CODE_TRAILER = 'flotilla-code';
 const LEADER_TRAILER = 'flotilla-leader';
+/** Milliseconds before the next attempt; gRPC's own name: clients with a retry policy of theirs obey it. */
+const RETRY_TRAILER = 'grpc-retry-pushback-ms';
 
 /** Characters of a message that travel; beyond them the trailers would burst the receiver's limit. */
 const MESSAGE_LENGTH_MAX = 1024;
@@ -15,11 +17,22 @@ export function callerGone(): FlotillaError {
 
 /** The status that a failed handler answers with. What is none of our errors tells nothing of the inside. */
 export function statusFromError(error: unknown): StatusObject {
-  const { code, message, leader } =
+  const { code, message, leader, retryAfterMs } =
     error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', "internal error; see the node's log");
   const metadata = metadataOf({ [CODE_TRAILER]: code });
   if (leader !== undefined && /^[\x21-\x7e]+$/.test(leader)) metadata.set(LEADER_TRAILER, leader);
+  if (retryAfterMs !== undefined) metadata.set(RETRY_TRAILER, String(retryAfterMs));
   return { code: GrpcStatus[ERRORS[code].grpc], details: transportable(message), metadata };
+}
+
+/**
+ * Ends a stream at once, and what waits to leave by it. After `close` alone Node.js lets a stream go when the
+ * connection takes nothing and then breaks, without a word to nghttp2: that sends empty frames for it for ever, in one
+ * turn of the event loop that takes all memory.
+ */
+export function resetStream(stream: ServerHttp2Stream, code: number): void {
+  stream.close(code);
+  stream.destroy();
 }
 
 /** Ends a stream of which grpc-js knows nothing, or should hear no more. `headers` win over what the error says. */
@@ -28,7 +41,7 @@ export function refuseStream(stream: ServerHttp2Stream, error: unknown, headers:
   // The rest of the request is passed over.
   stream.resume();
   if (stream.headersSent || stream.destroyed) {
-    stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    resetStream(stream, constants.NGHTTP2_ENHANCE_YOUR_CALM);
     return;
   }
   const { code, details, metadata } = statusFromError(error);
@@ -62,8 +75,8 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   [GrpcStatus.DEADLINE_EXCEEDED]: 'DEADLINE_EXCEEDED',
   [GrpcStatus.UNIMPLEMENTED]: 'FOREIGN_NODE',
   [GrpcStatus.INVALID_ARGUMENT]: 'INVALID_ARGUMENT',
-  [GrpcStatus.UNAUTHENTICATED]: 'INVALID_ARGUMENT',
-  [GrpcStatus.PERMISSION_DENIED]: 'INVALID_ARGUMENT',
+  [GrpcStatus.UNAUTHENTICATED]: 'UNAUTHENTICATED',
+  [GrpcStatus.PERMISSION_DENIED]: 'PERMISSION_DENIED',
   [GrpcStatus.NOT_FOUND]: 'NOT_FOUND',
   [GrpcStatus.RESOURCE_EXHAUSTED]: 'MESSAGE_TOO_LARGE',
 };
@@ -117,15 +130,37 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
   const { details, metadata } = failed;
   const told = textOf(metadata, CODE_TRAILER);
   if (told !== undefined && isErrorCode(told))
-    return new FlotillaError(told, details, { leader: textOf(metadata, LEADER_TRAILER) });
+    return new FlotillaError(told, details, {
+      leader: textOf(metadata, LEADER_TRAILER),
+      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined,
+    });
   if (!mayHaveBeenSent(failed))
-    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${plainWords(details)}`, { cause: failed });
+    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${whyUnconnected(details)}`, {
+      cause: failed,
+    });
   const code = codeOfTransport(failed);
   const hint = HINTS[code];
   const words = plainWords(details);
   const why = hint === undefined ? words : `${hint}: ${words}`;
   return new FlotillaError(code, `${address}: ${why}`, { cause: failed });
 }
+
+/** What helps of the reason that there is no connection: the end of "… Last error: Error: connect ECONNREFUSED …". */
+function whyUnconnected(details: string): string {
+  const reason = plainWords(details)
+    .replace(/^.*Last error: (Error: )?/s, '')
+    .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
+  const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
+  return hint === undefined ? reason : `what answers ${hint}: ${reason}`;
+}
+
+const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
+  [/^Protocol error/, 'is no gRPC, and may be the HTTP port of a node'],
+  [/wrong version number/, 'speaks no TLS, as a cluster without a key'],
+  [/certificate/, 'has a certificate of another authority than the one given'],
+  // All that shows of a node that speaks TLS alone.
+  [/^Failed to connect$/, 'closes the connection, as a cluster with a key does'],
+];
 
 /**
  * grpc-js ends some of its sentences with a note on name resolution, which is empty for an address, and tells of a

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import type * as Ajv from 'ajv/dist/2020.js';
-import { LIMITS, messageOf } from '../base/index.js';
+import { LIMITS, messageOf, type Work } from '../base/index.js';
 import { shorten } from '../event/index.js';
 import { countValues, Effort, TooMuchEffort } from './effort.js';
 import { Patterns } from './patterns.js';
@@ -23,6 +23,18 @@ export class JsonSchema {
   private readonly effort = new Effort();
   private readonly size: number;
   private readonly validate: Ajv.ValidateFunction;
+
+  /** What the first schema needs, which takes a quarter of a second, and the others find there. */
+  static *loading(): Work<void> {
+    for (const part of PARTS) {
+      load(part);
+      yield;
+    }
+    for (const vocabulary of VOCABULARIES) {
+      dialectOf().getSchema(DIALECT.replace(/schema$/, vocabulary));
+      yield;
+    }
+  }
 
   /** Throws {@link SchemaError}, which says where it is wrong. */
   constructor(text: string) {
@@ -64,12 +76,31 @@ function parsed(text: string): Ajv.AnySchema {
   throw new SchemaError('', 'a schema is an object, true or false');
 }
 
+/** In an order in which none brings all of the others along. */
+const PARTS = [
+  'ajv/dist/compile',
+  'ajv/dist/core',
+  'ajv/dist/vocabularies/applicator',
+  'ajv/dist/vocabularies/draft2020',
+  'ajv/dist/2020',
+  're2js',
+];
+/** The parts of the schema of all schemas that take longest to compile. */
+const VOCABULARIES = ['meta/core', 'meta/applicator', 'meta/validation'];
+
+const load: (name: string) => unknown = createRequire(import.meta.url);
+
 /** Holds a schema against that of all schemas. */
 let dialect: Ajv.Ajv2020 | undefined;
 
-function wrongIn(schema: Ajv.AnySchema): Violation | undefined {
+function dialectOf(): Ajv.Ajv2020 {
   dialect ??= new (loadAjv().Ajv2020)({ strict: false, validateFormats: false });
-  return dialect.validate(DIALECT, schema) ? undefined : violationOf(dialect.errors ?? []);
+  return dialect;
+}
+
+function wrongIn(schema: Ajv.AnySchema): Violation | undefined {
+  const ajv = dialectOf();
+  return ajv.validate(DIALECT, schema) ? undefined : violationOf(ajv.errors ?? []);
 }
 
 /** One for each schema: it keeps what it has compiled. */
@@ -111,7 +142,7 @@ function canonicalText(value: unknown): string {
 }
 
 function loadAjv(): typeof Ajv {
-  return createRequire(import.meta.url)('ajv/dist/2020') as typeof Ajv;
+  return load('ajv/dist/2020') as typeof Ajv;
 }
 
 /** What Ajv's messages leave out. */

@@ -37,6 +37,9 @@ export function sizeOf(root: unknown): number {
 
 function refuseUnbounded(key: string, value: unknown, at: string): void {
   if (key === '$async' && value === true) throw new SchemaError(at, 'it is no keyword of the standard');
+  // Ajv takes it for the one of OpenAPI.
+  if (key === 'nullable' && typeof value === 'boolean')
+    throw new SchemaError(at, 'it is no keyword of the standard: write "null" among the types');
   if (typeof value !== 'string') return;
   if (key === '$dynamicRef' || key === '$recursiveRef')
     throw new SchemaError(at, 'dynamic references are not taken: use "$ref"');

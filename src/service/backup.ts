@@ -1,11 +1,13 @@
-import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
+import { advanced, type Caller, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import type { GroupLog, Storage } from '../group/index.js';
 import type { Stream } from '../stream/index.js';
 import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../wire/index.js';
-import { authorize, type Caller } from './authorize.js';
+import { authorize } from './authorize.js';
+import type { Calls } from './calls.js';
 import { type CommittedEnd, committedEnd } from './read-position.js';
 import type { Sink } from './read-request.js';
 import { Reader, type Reading } from './reading.js';
+import type { Sending } from './stream-calls.js';
 import { findStream, requireIncarnation, type Streams } from './streams.js';
 
 /** What backups are made of. */
@@ -15,6 +17,7 @@ export interface BackupSource {
   readonly clusterId: () => string;
   readonly storage: Pick<Storage, 'group'>;
   readonly reading: Reading;
+  readonly calls: Pick<Calls, 'anywhere'>;
 }
 
 /** The fields are those of the call: proto/flotilla/v1/backup_service.proto. */
@@ -28,14 +31,16 @@ export type LogPart =
 
 /** Copying what a node stores. Each reader has a cursor of its own, and goes at its own pace. */
 export class BackupUseCases {
+  /** Hands a stream's log to a sink, from its begin or behind what the caller has. */
+  readonly readLog: Sending<LogRequest, LogPart>;
   private readonly source: BackupSource;
 
   constructor(source: BackupSource) {
     this.source = source;
+    this.readLog = source.calls.anywhere.sending('backups.readLog', (...call) => this.readHere(...call));
   }
 
-  /** Hands a stream's log to a sink, from its begin or behind what the caller has. */
-  async readLog(caller: Caller, request: LogRequest, sink: Sink<LogPart>, signal: AbortSignal): Promise<void> {
+  private async readHere(caller: Caller, request: LogRequest, sink: Sink<LogPart>, signal: AbortSignal): Promise<void> {
     authorize(caller, 'admin', request.stream);
     const { reading } = this.source;
     await reading.admit(() => sendLog(this.source, request, sink, new Reader(reading, signal)));

@@ -1,4 +1,6 @@
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Caller } from '../base/index.js';
 import {
   type ActorId,
   FlotillaError,
@@ -11,9 +13,13 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import { checkStreamName } from '../event/index.js';
-import { type CatalogueEntry, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { checkSettingsChanges, NO_BOUND, type StreamSettings } from '../machine/stream/index.js';
-import type { Caller } from './authorize.js';
+import { type CatalogueEntry, isHeldBy, type RestoredStream, streamOf } from '../machine/cluster/index.js';
+import {
+  checkSettingsChanges,
+  checkValidationChanges,
+  type InitialSettings,
+  NO_BOUND,
+} from '../machine/stream/index.js';
 import type { ClusterView } from './cluster.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from './leader-calls.js';
 import { requireCluster } from './members.js';
@@ -33,7 +39,12 @@ export interface CreateStreamRequest {
   readonly stream: string;
   /** 0 or absent: 3. */
   readonly replicas?: number;
-  readonly settings?: StreamSettings;
+  readonly settings?: InitialSettings;
+}
+
+/** A stream that a node is to fill with a copy of another one. */
+interface RestoreRequest extends Pick<CreateStreamRequest, 'stream' | 'replicas'> {
+  readonly restoredBy: ActorId;
 }
 
 interface DeleteRequest {
@@ -43,7 +54,9 @@ interface DeleteRequest {
 /** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
 export class Catalogue {
   readonly delete: LeaderCall<DeleteRequest, void>;
-  private readonly createAtLeader: LeaderCall<CreateStreamRequest, void>;
+  /** Rejects with NOT_FOUND where the stream is not being restored any more. */
+  readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
+  private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, void>;
   private readonly takesEvents: LeaderCall<NodeRequest, void>;
   private readonly streams: Streams;
   private readonly view: () => ClusterView;
@@ -56,6 +69,11 @@ export class Catalogue {
       name: 'streams.create',
       action: 'manage',
       run: (cluster, request) => this.createHere(cluster, request),
+    });
+    this.endRestore = leader.defineOn(find, {
+      name: 'streams.endRestore',
+      action: 'admin',
+      run: (cluster, { group, isWhole }) => cluster.endRestore({ group, isWhole }),
     });
     this.takesEvents = leader.defineAt(() => this.cluster, {
       name: 'streams.takesEvents',
@@ -82,12 +100,26 @@ export class Catalogue {
         return this.summaryOf(entry);
       } catch (cause) {
         // Its replicas are being made, or have no leader yet.
-        if (cause instanceof FlotillaError && cause.retryable && performance.now() < untilMs) continue;
+        if (cause instanceof FlotillaError && cause.retryable && performance.now() < untilMs) {
+          // Some refusals come at once: without a pause this loop would hold the event loop.
+          await sleep(LIMITS.reconnectBackoffMs);
+          continue;
+        }
         const name = JSON.stringify(stream);
         const message = `stream ${name} was created, and it is not known whether it takes events: ${messageOf(cause)}`;
         throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
       }
     }
+  }
+
+  /** Takes a name for a stream that this node fills from now on; nobody can use it before {@link endRestore}. */
+  async beginRestore(
+    caller: Caller,
+    request: Pick<CreateStreamRequest, 'stream' | 'replicas'>,
+  ): Promise<CatalogueEntry> {
+    const restoredBy = this.view().self.actor;
+    await this.createAtLeader(caller, { ...request, restoredBy });
+    return this.entryNamed(request.stream);
   }
 
   async list(): Promise<readonly StreamSummary[]> {
@@ -150,13 +182,14 @@ export class Catalogue {
 
   private async createHere(
     cluster: Cluster,
-    { stream: name, replicas = 0, settings }: CreateStreamRequest,
+    { stream: name, replicas = 0, settings, restoredBy }: CreateStreamRequest & Partial<RestoreRequest>,
   ): Promise<void> {
     requireName(name);
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
-    const bounds = boundsIn(settings);
+    const initialSettings = initialSettingsOf(settings);
     const { self, isLinked } = this.view();
+    if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     await cluster.createStream({
       name,
       incarnation: randomBytes(16).toString('hex'),
@@ -164,9 +197,17 @@ export class Catalogue {
       away: cluster.state.members
         .filter((member) => member.actor !== self.actor && !isLinked(member))
         .map(({ actor }) => actor),
-      ...(Object.keys(bounds).length === 0 ? {} : { initialSettings: bounds }),
+      ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
+      ...(restoredBy === undefined ? {} : { restoredBy }),
     });
   }
+}
+
+/** What an earlier restore has left of that name: its node died, or it will find that another took its place. */
+async function giveUpUnfinished(cluster: Cluster, name: string): Promise<void> {
+  await cluster.group.confirmReadIndex();
+  const left = cluster.streamNamed(name);
+  if (left?.restoredBy !== undefined) await cluster.endRestore({ group: left.group, isWhole: false });
 }
 
 /** An empty name means the default stream elsewhere; here it is more likely a variable that is not set. */
@@ -175,7 +216,12 @@ function requireName(name: string): void {
   checkStreamName(name, 'stream');
 }
 
-function boundsIn(settings: StreamSettings = {}): StreamSettings {
+function initialSettingsOf({ validation, ...settings }: InitialSettings = {}): InitialSettings {
   checkSettingsChanges(settings, (setting) => SETTING_FIELDS[setting]);
-  return Object.fromEntries(Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND));
+  const bounds = Object.fromEntries(Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND));
+  if (validation === undefined) return bounds;
+  if (validation.schemas !== undefined && validation.schemas.length > 0)
+    throw invalidArgument('settings.schemas: a new stream takes none: set them with SetStream once it is there');
+  checkValidationChanges(validation, 'settings.schemas');
+  return { ...bounds, validation };
 }

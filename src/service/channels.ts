@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import {
   type Channel,
@@ -9,10 +9,12 @@ import {
 } from '../machine/stream/index.js';
 import { type Stream, unknownChannel } from '../stream/index.js';
 import type { FilterTerms } from '../wire/index.js';
-import { authorize, type Caller } from './authorize.js';
-import type { LeaderCall, LeaderCalls } from './leader-calls.js';
+import { authorize } from './authorize.js';
+import type { Calls } from './calls.js';
+import type { LeaderCall } from './leader-calls.js';
 import { committedEnd } from './read-position.js';
 import { storedFilter } from './stored-filter.js';
+import type { Answering } from './stream-calls.js';
 import { findStream, pointingAtLeader, type Streams } from './streams.js';
 
 /** A channel of a stream, of which an empty name is the default one's. */
@@ -34,23 +36,27 @@ export class ChannelUseCases {
   readonly create: LeaderCall<NewChannel, Channel>;
   /** Reads by the channel end with NOT_FOUND, on every node. */
   readonly delete: LeaderCall<ChannelName, void>;
+  readonly show: Answering<ChannelName, Channel>;
+  /** By name. */
+  readonly list: Answering<Pick<ChannelName, 'stream'>, readonly Channel[]>;
   private readonly streams: Streams;
 
-  constructor(streams: Streams, leader: LeaderCalls) {
+  constructor(streams: Streams, { leader, anywhere }: Pick<Calls, 'leader' | 'anywhere'>) {
     this.streams = streams;
+    this.show = anywhere.answering('channels.show', (caller, request) => this.showHere(caller, request));
+    this.list = anywhere.answering('channels.list', (caller, request) => this.listHere(caller, request));
     this.create = leader.define({ name: 'channels.create', action: 'manage', run: create });
     this.delete = leader.define({ name: 'channels.delete', action: 'manage', run: remove });
   }
 
-  async show(caller: Caller, { stream: name, name: channel }: ChannelName): Promise<Channel> {
+  private async showHere(caller: Caller, { stream: name, name: channel }: ChannelName): Promise<Channel> {
     authorize(caller, 'read', name);
     checkChannelName(channel, 'name');
     const stream = await findStream(this.streams, name);
     return await pointingAtLeader(this.streams, stream, () => findChannel(stream, channel));
   }
 
-  /** By name. */
-  async list(caller: Caller, name: string): Promise<readonly Channel[]> {
+  private async listHere(caller: Caller, { stream: name }: Pick<ChannelName, 'stream'>): Promise<readonly Channel[]> {
     authorize(caller, 'read', name);
     const stream = await findStream(this.streams, name);
     await committedEnd(stream);

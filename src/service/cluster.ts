@@ -1,19 +1,25 @@
-import type { ActorId, Member, Seat } from '../base/index.js';
-import type { LinkState } from '../group/index.js';
+import type { ActorId, Caller, GroupId, Member, Seat } from '../base/index.js';
+import type { Cluster } from '../cluster/index.js';
+import type { HostedGroup, LinkState } from '../group/index.js';
+import type { StreamMove } from '../machine/cluster/index.js';
 import { type Configuration, isVoter } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { proto } from '../wire/index.js';
-import { authorize, type Caller } from './authorize.js';
+import { authorize, requireAnyPermission, uncounted } from './authorize.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from './leader-calls.js';
-import { type MembersView, removeMember, requireCluster, transferLeadership } from './members.js';
+import { asActor, type MembersView, removeMember, requireCluster, transferLeadership } from './members.js';
+import { Placement } from './placement.js';
 
 /** What there is to know of a node and its cluster at this moment. */
 export interface ClusterView extends MembersView {
   readonly version: string;
   readonly members: readonly Member[];
   readonly links: ReadonlyMap<ActorId, LinkState>;
+  readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
+  /** Those that this node has a replica of. */
+  readonly streams: readonly Stream[];
   /** As `Replication.hasLetGo`, of this node. */
-  readonly hasLetGo: (seat: Seat) => Promise<boolean>;
+  readonly hasLetGo: (seat: Seat, group?: GroupId) => Promise<boolean>;
   /** Lets the cluster form without founders that don't answer at these addresses. */
   readonly formWithout: (addresses: readonly string[]) => Promise<Founding>;
 }
@@ -47,25 +53,35 @@ export type AskNode = (member: Member) => Promise<NodeStatus | undefined>;
 export class ClusterUseCases {
   private readonly view: () => ClusterView;
   private readonly askNode: AskNode;
-  /** Whether a node has let a member go that leaves: no group of it names that any more. */
-  readonly hasLetGo: LeaderCall<NodeRequest & { readonly seat: Seat }, boolean>;
+  private readonly placement: Placement;
+  /** Whether a node has let another one go: no group of it names that any more, or not this one. */
+  readonly hasLetGo: LeaderCall<NodeRequest & { readonly seat: Seat; readonly group?: GroupId | undefined }, boolean>;
 
   constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls) {
     this.view = view;
     this.askNode = askNode;
+    this.placement = new Placement(view, leader);
     this.hasLetGo = leader.defineAt(() => requireCluster(view()), {
       name: 'members.hasLetGo',
       action: 'admin',
       isRead: true,
-      run: ({ seat }) => view().hasLetGo(seat),
+      run: ({ seat, group }) => view().hasLetGo(seat, group),
     });
+  }
+
+  /** Where the nodes are, which is what every client needs to know. */
+  async members(caller: Caller): Promise<readonly Member[]> {
+    requireAnyPermission(caller);
+    return this.view().members;
   }
 
   /** This node's own row, and unless only that is wanted, what the others say of theirs. */
   async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
-    authorize(caller, 'monitor');
-    const { clusterId, self, members, cluster, stream, version } = this.view();
-    const own = ownStatus(self, stream, version);
+    // Other nodes ask only for that, for a call that was counted where it came in.
+    authorize(localOnly ? uncounted(caller) : caller, 'monitor');
+    const view = this.view();
+    const { clusterId, self, members, cluster } = view;
+    const own = ownStatus(view);
     const activeVersion = cluster?.state.activeVersion ?? 0;
     if (localOnly) return { clusterId, actor: self.actor, nodes: [own], activeVersion };
     const others = members.filter(({ actor }) => actor !== self.actor);
@@ -77,7 +93,12 @@ export class ClusterUseCases {
       actor: self.actor,
       activeVersion,
       nodes: nodes
-        .map((node) => ({ ...node, lag: node.reachable ? committed - node.commitIndex : 0 }))
+        .map((node) => ({
+          ...node,
+          // A node that has just come back may not know yet what became of it.
+          ...standingIn(cluster, node.actorId),
+          lag: node.reachable ? committed - node.commitIndex : 0,
+        }))
         .sort((a, b) => a.actorId - b.actorId),
     };
   }
@@ -99,27 +120,69 @@ export class ClusterUseCases {
     authorize(caller, 'admin');
     return await transferLeadership(this.view(), actor);
   }
+
+  /** As {@link Placement.drain}. */
+  async drain(caller: Caller, actor: number): Promise<readonly string[]> {
+    authorize(caller, 'admin');
+    return await this.placement.drain(caller, asActor(actor));
+  }
+
+  async endDrain(caller: Caller, actor: number): Promise<void> {
+    authorize(caller, 'admin');
+    await this.placement.endDrain(caller, asActor(actor));
+  }
+
+  /** As {@link Placement.balance}. */
+  async balance(
+    caller: Caller,
+    { dryRun = false }: { readonly dryRun?: boolean } = {},
+  ): Promise<readonly StreamMove[]> {
+    return await this.placement.balance(caller, { dryRun });
+  }
 }
 
-function ownStatus({ actor: actorId, address }: Member, stream: Stream | undefined, version: string): NodeStatus {
-  const role = stream === undefined ? 'unknown' : roleOf(stream);
+function ownStatus({ self, stream, streams, version, cluster }: ClusterView): NodeStatus {
   const { term = 0, commitIndex = 0, tail } = stream?.group ?? {};
-  return { actorId, address, role, term, commitIndex, lastIndex: tail?.index ?? 0, lag: 0, reachable: true, version };
+  return {
+    ...unreachable(self),
+    ...standingIn(cluster, self.actor),
+    reachable: true,
+    version,
+    role: stream === undefined ? 'unknown' : isSeated(stream, self) ? roleOf(stream) : 'learner',
+    term,
+    commitIndex,
+    lastIndex: tail?.index ?? 0,
+    streams: streams.length,
+    ledStreams: streams.filter(({ group }) => group.role === 'leader').length,
+    leaderlessStreams: streams.filter(({ group }) => group.leader === undefined).length,
+  };
 }
 
 /** How a node takes part in a stream. */
-export function roleOf(stream: Stream): Exclude<NodeRole, 'unknown'> {
-  switch (stream.group.role) {
+export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
+  switch (group.role) {
     case 'leader':
       return 'leader';
     case 'candidate':
     case 'pre-candidate':
       return 'candidate';
     case 'follower':
-      return isVoter(stream.group.membership, stream.group.self) ? 'follower' : 'learner';
+      return isVoter(group.membership, group.self) ? 'follower' : 'learner';
   }
 }
 
-function unreachable(member: Member): NodeStatus {
-  return { ...ownStatus(member, undefined, ''), reachable: false };
+/** False while the node catches up on a log that still names the one that had its actor id before it. */
+function isSeated({ group }: Stream, { instance }: Seat): boolean {
+  return group.membership.members.some((member) => member.instance === instance);
+}
+
+function standingIn(cluster: Cluster | undefined, actorId: number): Pick<NodeStatus, 'drained' | 'away'> {
+  const { isDrained = false, isAway = false } = cluster?.state.members.find(({ actor }) => actor === actorId) ?? {};
+  return { drained: isDrained, away: isAway };
+}
+
+function unreachable({ actor: actorId, address }: Member): NodeStatus {
+  const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
+  const unsaid = { reachable: false, version: '', drained: false, away: false };
+  return { actorId, address, role: 'unknown', ...figures, ...unsaid };
 }

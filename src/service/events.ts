@@ -1,26 +1,56 @@
-import { FlotillaError } from '../base/index.js';
-import { checkProducerName, DEFAULT_GLOB, type Event, type EventId, parseEventId } from '../event/index.js';
+import { type ActorId, type Caller, FlotillaError } from '../base/index.js';
+import { checkProducerName, type Event, type EventId, parseEventId } from '../event/index.js';
 import { inTurns, type OpenedProducer, type Stream } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
-import { compileFilter, eventIn, type FilterTerms, openingStoredBatch, type proto } from '../wire/index.js';
-import { type Action, authorize, type Caller } from './authorize.js';
+import { eventIn, openingStoredBatch, type proto } from '../wire/index.js';
+import { authorize, namespacesFor, type Scope } from './authorize.js';
+import type { Calls } from './calls.js';
 import { findChannel } from './channels.js';
-import type { Intake, NewBatch, Receipt } from './intake.js';
-import type { LeaderCall, LeaderCalls } from './leader-calls.js';
-import { type ProducerStream, ProduceSession } from './produce-session.js';
-import { eventAt, lastCounterAt } from './read-position.js';
-import { planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest, type ReadSink } from './read-request.js';
+import {
+  arrivedBatch,
+  type Intake,
+  type NewBatch,
+  type NonDurableRequest,
+  type PassedOnBatch,
+  type Receipt,
+} from './intake.js';
+import type { LeaderCall } from './leader-calls.js';
+import { NonDurableEvents } from './non-durable.js';
+import { PRODUCE, relayedProducer } from './passed-on-sessions.js';
+import type { ProducerStream } from './produce-messages.js';
+import { ProduceSession, proposed } from './produce-session.js';
+import { countEvents } from './rate-limits.js';
+import { eventAt, lastCounterAt, noSuchEvent } from './read-position.js';
+import {
+  filterFor,
+  planRead,
+  pulled,
+  type ReadPart,
+  type ReadPlan,
+  type ReadRequest,
+  type ReadSink,
+} from './read-request.js';
 import { ReadSession } from './read-session.js';
 import { Reader, type Reading } from './reading.js';
+import { SharedTails } from './shared-tails.js';
+import type { Answering, Sending } from './stream-calls.js';
 import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from './streams.js';
+import { type OnSubscribed, tellingOfTails } from './subscriptions.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;
   readonly metrics: Metrics;
   readonly reading: Reading;
   readonly intake: Intake;
-  readonly leader: LeaderCalls;
+  readonly calls: Calls;
+  readonly onSubscribed?: OnSubscribed | undefined;
 }
+
+/** Between nodes. */
+const APPEND = 'events.append';
+
+/** For those that wait as long as it takes. */
+const NEVER = new AbortController().signal;
 
 /** The name of a producer, in a stream. */
 interface ProducerName {
@@ -38,12 +68,27 @@ export interface OpenedAs extends OpenedProducer {
 
 /** Appending events, and reading them. */
 export class EventUseCases {
+  /** One event by its id. "There is none" is said only where a majority has confirmed that this node is not behind. */
+  readonly get: Answering<GetRequest, Event>;
+  /** Reads a stream, and hands it to a sink at its pace; resolves at the end. */
+  readonly readInto: Sending<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
+  private readonly tails = new SharedTails();
+  private readonly nonDurable: NonDurableEvents;
   private readonly openAtLeader: LeaderCall<ProducerName, OpenedAs>;
 
   constructor(options: EventUseCasesOptions) {
+    const { leader, anywhere, relayed } = options.calls;
     this.options = options;
-    this.openAtLeader = options.leader.define({ name: 'events.openProducer', action: 'append', run: openProducer });
+    this.nonDurable = new NonDurableEvents(options);
+    this.openAtLeader = leader.define({ name: 'events.openProducer', action: 'append', run: openProducer });
+    this.get = anywhere.answering('events.get', (...call) => this.getHere(...call));
+    const read = anywhere.sending('events.read', (...call) => this.readHere(...call));
+    this.readInto = options.onSubscribed === undefined ? read : tellingOfTails(options.onSubscribed, read);
+    relayed.answerTo(APPEND, async (caller, relay) => {
+      await relay.send(await this.append(caller, arrivedBatch(relay.call.request as PassedOnBatch, relay)));
+    });
+    relayed.answerTo(PRODUCE, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
 
   /**
@@ -53,13 +98,23 @@ export class EventUseCases {
   async append(caller: Caller, batch: NewBatch): Promise<Receipt> {
     authorize(caller, 'append', batch.stream);
     const { intake, metrics } = this.options;
-    try {
+    const { relayed, elsewhere } = this.options.calls;
+    return await counting(metrics, async () => {
       intake.requireOpen();
-      return await intake.track(this.submit(batch));
-    } catch (error) {
-      if (error instanceof FlotillaError) metrics.refusals.inc({ code: error.code });
-      throw error;
-    }
+      countEvents(caller, batch.content);
+      const there = async (to: ActorId): Promise<Receipt> =>
+        (await relayed.ask(to, caller, { name: APPEND, request: intake.passOn(batch) })) as Receipt;
+      return await intake.track(elsewhere.run(caller, () => this.submit(caller, batch), there));
+    });
+  }
+
+  /**
+   * Hands events that are not stored to those who are listening now. Resolves with the number of nodes that took one
+   * for somebody. Rejects as {@link append} does.
+   */
+  async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
+    authorize(caller, 'append', request.stream);
+    return await counting(this.options.metrics, () => this.nonDurable.publish(caller, request));
   }
 
   /** Takes in what a producer sends, and answers each batch when it is settled; see {@link ProduceSession}. */
@@ -81,16 +136,18 @@ export class EventUseCases {
     authorize(caller, 'append', request.stream);
     this.options.intake.requireOpen();
     checkProducerName(request.name, 'name');
+    // It is a record of the log, as an event is.
+    caller.meter?.events(1);
     return await this.openAtLeader(caller, request);
   }
 
-  /** One event by its id. "There is none" is said only where a majority has confirmed that this node is not behind. */
-  async get(caller: Caller, request: GetRequest, signal: AbortSignal): Promise<Event> {
-    authorize(caller, 'read', request.stream);
+  private async getHere(caller: Caller, request: GetRequest, signal = NEVER): Promise<Event> {
+    const scope = namespacesFor(caller, 'read', request.stream);
     const { intake, streams, reading } = this.options;
     intake.requireOpen();
     const stream = await findStream(streams, request.stream);
-    return await pointingAtLeader(streams, stream, () => getEvent(request, stream, new Reader(reading, signal)));
+    const reader = new Reader(reading, signal);
+    return await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
   }
 
   /** Reads a stream. Leaving the loop ends the read. */
@@ -98,27 +155,30 @@ export class EventUseCases {
     return pulled((sink, ended) => this.readInto(caller, request, sink, ended), signal);
   }
 
-  /** The same, handed to a sink at its pace; resolves at the end. */
-  async readInto(caller: Caller, request: ReadRequest, sink: ReadSink, signal: AbortSignal): Promise<void> {
+  private async readHere(caller: Caller, request: ReadRequest, sink: ReadSink, signal: AbortSignal): Promise<void> {
     const { channel = '' } = request;
-    // What a channel selects shows when it is found.
-    if (channel === '') authorizeRead(caller, 'read', request.stream, request.filter);
-    else authorize(caller, 'consume', request.stream);
+    const scope = namespacesFor(caller, channel === '' ? 'read' : 'consume', request.stream);
     const { intake, streams, reading, metrics } = this.options;
     intake.requireOpen();
     const stream = await findStream(streams, request.stream);
-    const plan = planRead(request, stream);
+    const plan = planRead(request, stream, scope);
     const onSent = (events: number, bytes: number): void => {
       metrics.eventsOut.inc(events);
       metrics.bytesOut.inc(bytes);
     };
     const send = (chosen: ReadPlan, ended: AbortSignal): Promise<void> =>
-      new ReadSession({ stream, plan: chosen, sink, reader: new Reader(reading, ended), onSent }).run();
+      new ReadSession({
+        stream,
+        plan: chosen,
+        sink,
+        reader: new Reader(reading, ended),
+        tails: this.tails,
+        onSent,
+      }).run();
     const subscribe = async (): Promise<void> => {
       const found = await findChannel(stream, channel, plan.consistency === 'local');
-      authorizeRead(caller, 'consume', request.stream, found.filter);
-      const filter = compileFilter(found.filter);
-      await stream.subscribers.run(found, signal, (ended) => send({ ...plan, filter }, ended));
+      const filter = filterFor(found.filter, scope);
+      await stream.subscribers.run(found, signal, (ended) => send({ ...plan, ...filter }, ended));
     };
     metrics.readStreams.inc();
     try {
@@ -130,20 +190,26 @@ export class EventUseCases {
     }
   }
 
-  private async submit(batch: NewBatch): Promise<Receipt> {
+  private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
     const { streams, intake } = this.options;
     const stream = await findStream(streams, batch.stream);
-    const taken = intake.take(batch, stream);
+    const taken = intake.take(caller, batch, stream);
     try {
-      return await intake.receiptFor(stream, taken.body, await stream.submit(taken.body, taken));
+      return await intake.receiptFor(stream, taken.body, await proposed(caller, stream, taken));
     } catch (error) {
       throw withLeader(error, streams, stream);
     }
   }
 }
 
-function authorizeRead(caller: Caller, action: Action, stream: string, { globs = [] }: FilterTerms = {}): void {
-  authorize(caller, action, stream, globs.length === 0 ? [DEFAULT_GLOB] : globs);
+/** Counts what is refused. */
+async function counting<Answer>({ refusals }: Metrics, run: () => Promise<Answer>): Promise<Answer> {
+  try {
+    return await run();
+  } catch (error) {
+    if (error instanceof FlotillaError) refusals.inc({ code: error.code });
+    throw error;
+  }
 }
 
 async function openProducer(stream: Stream, { name }: ProducerName): Promise<OpenedAs> {
@@ -151,11 +217,13 @@ async function openProducer(stream: Stream, { name }: ProducerName): Promise<Ope
   return { ...(await stream.openProducer(name)), incarnation: stream.group.incarnation };
 }
 
-export async function getEvent(request: GetRequest, stream: Stream, reader: Reader): Promise<Event> {
+export async function getEvent(request: GetRequest, stream: Stream, reader: Reader, scope?: Scope): Promise<Event> {
   const id = parseEventId(request.id, 'id');
   requireIncarnation(stream, request.incarnation ?? '');
   if (id.counter > (await lastCounterAt(stream, stream.group.commitIndex))) await stream.group.confirmReadIndex();
-  return await readEvent(id, stream, reader);
+  const event = await readEvent(id, stream, reader);
+  if (scope?.matches(event.namespace) === false) throw noSuchEvent(id, 'id');
+  return event;
 }
 
 /** The committed event of this id, as this node knows it. */

@@ -28,7 +28,7 @@ export type GroupStart =
   | { readonly sinceMs: number };
 
 export interface GroupInfo
-  extends Omit<ConsumerGroup, 'settled' | 'failed' | 'unparked' | 'replays' | 'replaying'>,
+  extends Omit<ConsumerGroup, 'settled' | 'failed' | 'unparked' | 'replays' | 'replaying' | 'webhook' | 'attempts'>,
     RunnerFigures {
   /** Events behind the group's position, whether they concern it or not, and parked ones that come again. */
   readonly lag: number;
@@ -50,6 +50,13 @@ export function groupOf(stream: Stream, name: string): ConsumerGroup {
   const group = stream.state.groups.get(name);
   if (group === undefined) throw unknownGroup(name);
   return group;
+}
+
+/** That of a webhook is the leader's own. Throws INVALID_ARGUMENT for it, and NOT_FOUND. */
+export function requireOpenGroup(stream: Stream, name: string): ConsumerGroup {
+  const group = groupOf(stream, name);
+  if (group.webhook === undefined) return group;
+  throw invalidArgument(`name: group "${group.name}" is a webhook: it has no other members, and settings of its own`);
 }
 
 /** Counter of the event behind which a group begins, on the leader. Rejects as a read that begins there. */

@@ -1,15 +1,19 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../base/index.js';
 import { checkGroupName } from '../event/index.js';
-import type { ParkedEvent, Stream } from '../stream/index.js';
-import { authorize, type Caller } from './authorize.js';
+import type { Delivery, ParkedEvent, PullTerms, Settlement, Stream } from '../stream/index.js';
+import { authorize, namespacesFor, type Scope } from './authorize.js';
+import type { Calls } from './calls.js';
 import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
-import { changedSettings, groupOf, infoOf, positionOf, settingsOf } from './group-info.js';
+import { changedSettings, groupOf, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
+import { filterWithin, isVisible, requireVisible } from './group-scope.js';
 import type { Intake } from './intake.js';
-import type { LeaderCall, LeaderCalls, LeaderUseCase } from './leader-calls.js';
+import type { LeaderCall, LeaderUseCase } from './leader-calls.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { Reader, type Reading } from './reading.js';
+import type { Listing } from './stream-calls.js';
 import { findStream, type Streams } from './streams.js';
+import { type OnSubscribed, tellingOfMember } from './subscriptions.js';
 
 /** A group of a stream, of which an empty name is the default one's. */
 export interface GroupName {
@@ -35,8 +39,12 @@ export interface GroupUseCasesOptions {
   readonly streams: Streams;
   readonly intake: Intake;
   readonly reading: Reading;
-  readonly leader: LeaderCalls;
+  readonly calls: Calls;
+  readonly onSubscribed?: OnSubscribed | undefined;
 }
+
+const CONSUMING = { action: 'consume', isNarrowed: true } as const;
+const LOOKING = { action: 'read', isRead: true, isNarrowed: true } as const;
 
 /** Consumer groups: what the leader of their stream does for their members, and for who looks after them. */
 export class GroupUseCases {
@@ -52,40 +60,49 @@ export class GroupUseCases {
   /** Sets a group back, or on. */
   readonly reset: LeaderCall<GroupReset, GroupInfo>;
   readonly delete: LeaderCall<GroupName, void>;
+  /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
+  readonly pull: LeaderCall<GroupName & PullTerms, readonly Delivery[]>;
+  /** Rejects with DELIVERY_EXPIRED where one of the answers counts no more; then none does. */
+  readonly settle: LeaderCall<GroupName & Omit<Settlement, 'batch'>, void>;
   /** Parked events come to their group again, from the first on; resolves with how many. */
   readonly replay: LeaderCall<UnparkRequest, number>;
   /** Parked events don't come again. */
   readonly drop: LeaderCall<UnparkRequest, number>;
+  /** The events that a group has parked, in the order in which it did. */
+  readonly parked: Listing<ParkedRequest, readonly ParkedEvent[]>;
   private readonly options: GroupUseCasesOptions;
 
   constructor(options: GroupUseCasesOptions) {
-    const { leader, reading } = options;
+    const { reading } = options;
+    const { leader, anywhere, relayed } = options.calls;
     this.options = options;
-    this.create = leader.define({ name: 'groups.create', action: 'manage', run: onConfirmedLeader(create) });
-    this.show = leader.define({ name: 'groups.show', action: 'read', isRead: true, run: onConfirmedLeader(show) });
-    this.list = leader.define({ name: 'groups.list', action: 'read', isRead: true, run: onConfirmedLeader(list) });
+    this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
+    this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
+    this.list = leader.define({ name: 'groups.list', ...LOOKING, run: onConfirmedLeader(list) });
     this.change = leader.define({ name: 'groups.change', action: 'manage', run: onConfirmedLeader(change) });
     this.reset = leader.define({ name: 'groups.reset', action: 'manage', run: onConfirmedLeader(reset) });
     this.delete = leader.define({ name: 'groups.delete', action: 'manage', run: onConfirmedLeader(remove) });
+    this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
+    this.settle = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
     const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest) =>
       await reading.admit(() => unpark(stream, request, isReplay, new Reader(reading, new AbortController().signal)));
     this.replay = leader.define({ name: 'groups.replay', action: 'manage', run: unparking(true) });
     this.drop = leader.define({ name: 'groups.drop', action: 'manage', run: unparking(false) });
-    leader.answerTo(JOIN, (caller, relay) => this.consume(caller, relayedMember(relay)));
+    this.parked = anywhere.listing('groups.parked', (...call) => this.parkedHere(...call));
+    relayed.answerTo(JOIN, (caller, relay) => this.consume(caller, relayedMember(relay)));
   }
 
-  /** The events that a group has parked, in the order in which it did. */
-  async *parked(
+  private async *parkedHere(
     caller: Caller,
     request: ParkedRequest,
     signal: AbortSignal,
   ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-    authorize(caller, 'read', request.stream);
+    const scope = namespacesFor(caller, 'read', request.stream);
     const { streams, reading } = this.options;
     const stream = await findStream(streams, request.stream);
     reading.enter();
     try {
-      yield* listParked(stream, request, new Reader(reading, signal));
+      yield* listParked(stream, request, new Reader(reading, signal), scope);
     } finally {
       reading.leave();
     }
@@ -95,24 +112,29 @@ export class GroupUseCases {
   async consume(caller: Caller, call: MemberStream): Promise<void> {
     // On which stream shows when it joins.
     authorize(caller, 'consume');
-    const { intake } = this.options;
+    const { intake, onSubscribed } = this.options;
     intake.requireOpen();
-    await intake.trackSession(new MemberSession({ ...this.options, caller, call }));
+    const join = (member: MemberStream): Promise<void> =>
+      intake.trackSession(new MemberSession({ ...this.options, caller, call: member }));
+    // Where another node has passed it on, that one tells of it.
+    if (onSubscribed === undefined || caller.via !== undefined) await join(call);
+    else await tellingOfMember(onSubscribed, caller, call, join);
   }
 }
 
 /** A new leader has applied all that came before it then. */
-function onConfirmedLeader<Request, Answer>(
-  run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
+export function onConfirmedLeader<Request, Answer>(
+  run: (stream: Stream, request: Request, scope?: Scope, signal?: AbortSignal) => Answer | Promise<Answer>,
 ): LeaderUseCase<Request, Answer>['run'] {
-  return async (stream, request) => {
+  return async (stream, ...call) => {
     await stream.group.confirmReadIndex();
-    return await run(stream, request);
+    return await run(stream, ...call);
   };
 }
 
-async function create(stream: Stream, { name, settings, start }: NewGroup): Promise<GroupInfo> {
-  const wanted = settingsOf(settings);
+async function create(stream: Stream, { name, settings, start }: NewGroup, scope?: Scope): Promise<GroupInfo> {
+  const filter = filterWithin(settings.filter ?? {}, scope);
+  const wanted = settingsOf({ ...settings, filter });
   checkGroupName(name, 'name');
   const { groups } = stream.state;
   if (groups.get(name) === undefined && groups.size >= LIMITS.consumerGroups)
@@ -124,23 +146,25 @@ async function create(stream: Stream, { name, settings, start }: NewGroup): Prom
   await stream.consumers.change({ action: 'create', name, settings: wanted, position });
   const created = infoOf(stream, name);
   // What was left out is as the group has it.
-  const asked = changedSettings(created.settings, settings);
-  if (JSON.stringify(created.settings) === JSON.stringify(asked)) return created;
+  const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
+  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) return created;
   throw new FlotillaError('ALREADY_EXISTS', `group "${created.name}" is there with other settings`);
 }
 
 async function change(stream: Stream, { name, settings }: GroupChanges): Promise<GroupInfo> {
-  const wanted = changedSettings(groupOf(stream, name).settings, settings);
+  const wanted = changedSettings(requireOpenGroup(stream, name).settings, settings);
   await stream.consumers.change({ action: 'set', name, settings: wanted });
   return infoOf(stream, name);
 }
 
-function show(stream: Stream, { name }: GroupName): GroupInfo {
+function show(stream: Stream, { name }: GroupName, scope?: Scope): GroupInfo {
+  requireVisible(stream, name, scope);
   return infoOf(stream, name);
 }
 
-function list(stream: Stream): GroupInfo[] {
-  return stream.state.groups.all().map(({ name }) => infoOf(stream, name));
+function list(stream: Stream, _: unknown, scope?: Scope): GroupInfo[] {
+  const visible = stream.state.groups.all().filter((group) => isVisible(group, scope));
+  return visible.map(({ name }) => infoOf(stream, name));
 }
 
 async function reset(stream: Stream, { name, start }: GroupReset): Promise<GroupInfo> {
@@ -152,4 +176,28 @@ async function reset(stream: Stream, { name, start }: GroupReset): Promise<Group
 async function remove(stream: Stream, { name }: GroupName): Promise<void> {
   groupOf(stream, name);
   await stream.consumers.change({ action: 'delete', name });
+}
+
+async function pull(
+  stream: Stream,
+  { name, limit, waitMs }: GroupName & PullTerms,
+  scope?: Scope,
+  signal?: AbortSignal,
+): Promise<readonly Delivery[]> {
+  requireVisible(stream, name, scope);
+  requireOpenGroup(stream, name);
+  const deliveries = await stream.consumers.pull(name, { limit, waitMs }, signal);
+  // The group may have got another filter meanwhile.
+  return deliveries.filter(({ event }) => scope?.matches(event.namespace) ?? true);
+}
+
+async function settle(
+  stream: Stream,
+  { name, ...settlement }: GroupName & Omit<Settlement, 'batch'>,
+  scope?: Scope,
+): Promise<void> {
+  requireVisible(stream, name, scope);
+  requireOpenGroup(stream, name);
+  const { acknowledged, refused, extended } = settlement;
+  await stream.consumers.settle(name, { acknowledged, refused, extended });
 }

@@ -1,4 +1,4 @@
-import { counter, type FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import {
   type ConditionTerms,
   checkNewEvent,
@@ -13,7 +13,8 @@ import type { Proposed } from '../machine/index.js';
 import { isFirstOfUnnamed } from '../machine/stream/index.js';
 import type { Stream, SubmittedBatch } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
-import { checkPackedBody, type PackedBody, packBody } from '../wire/index.js';
+import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../wire/index.js';
+import { namespacesFor, requireWithin } from './authorize.js';
 import { requireIncarnation } from './streams.js';
 
 /** The events of a batch, in the form in which they came in. */
@@ -39,6 +40,32 @@ export interface NewBatch {
   readonly conditions?: readonly ConditionTerms[];
 }
 
+/** Events that are not to be stored. */
+export type NonDurableRequest = Pick<NewBatch, 'stream' | 'content'>;
+
+/** A batch on its way to another node, which has other clocks: it is told how old the batch is. */
+export interface PassedOnBatch extends Omit<NewBatch, 'content' | 'firstSentAfterMs'> {
+  readonly content: Extract<BatchContent, { readonly kind: 'packed' }>;
+  readonly firstSentMsAgo: number | undefined;
+}
+
+/** A batch that another node has passed on. */
+export function arrivedBatch({ firstSentMsAgo, ...batch }: PassedOnBatch, arrival: Arrival): NewBatch {
+  return { ...batch, firstSentAfterMs: firstSentMsAgo && firstSentAfter(firstSentMsAgo, arrival) };
+}
+
+/** When a call's messages were sent; see `CallContext`. */
+export interface Arrival {
+  readonly sentAfterMs: number;
+}
+
+/** By the age that the sender gives a batch. Its clock may be slower than this node's, but not by that much. */
+export function firstSentAfter(firstSentMsAgo: number, { sentAfterMs }: Arrival): number {
+  return sentAfterMs - firstSentMsAgo * CLOCK_RATES_APART;
+}
+
+const CLOCK_RATES_APART = 1.01;
+
 /** What the producer holds once its batch is durable. */
 export interface Receipt {
   readonly firstId: EventId;
@@ -47,7 +74,7 @@ export interface Receipt {
   readonly term: number;
   readonly logIndex: number;
   readonly incarnation: string;
-  /** Positions of the events that break a schema of the stream, and are kept as dead letters. */
+  /** Positions of the events that are kept as dead letters. */
   readonly deadLetters: readonly number[];
 }
 
@@ -90,15 +117,41 @@ export class Intake {
     this.metrics = metrics;
   }
 
-  /** Checks a batch as {@link checkBatch} does. Throws POSITION_MISMATCH where its stamp is for another incarnation. */
-  take(batch: NewBatch, stream: Stream): SubmittedBatch {
+  /**
+   * Checks a batch as {@link checkBatch} does, and whether the caller may append it. Throws PERMISSION_DENIED, and
+   * POSITION_MISMATCH where its stamp is for another incarnation.
+   */
+  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
+    const scope = namespacesFor(caller, 'append', batch.stream);
     const { content, stamp = NO_PRODUCER, incarnation = '', firstSentAfterMs = Number.NEGATIVE_INFINITY } = batch;
     requireIncarnation(stream, incarnation, 'producer.incarnation');
     const body = checkBatch(content, this.limits);
     const conditions = compileConditions(batch.conditions ?? []);
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
     // Another node that took the batch in has looked it up there.
     if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
     return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
+  }
+
+  /** Checks events that are not to be stored, and whether the caller may append them. */
+  takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
+    const scope = namespacesFor(caller, 'append', stream);
+    const body = checkBatch(content, this.limits);
+    const { byteLength } = body.body;
+    if (body.count > 1 && byteLength > LIMITS.publishedBytes)
+      throw new FlotillaError(
+        'MESSAGE_TOO_LARGE',
+        `events: ${byteLength} bytes are more than the ${LIMITS.publishedBytes} of one call: send fewer at once`,
+      );
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), []);
+    return body;
+  }
+
+  /** Checks a batch that another node is to settle. */
+  passOn({ content, firstSentAfterMs, ...batch }: NewBatch): PassedOnBatch {
+    const packed = checkBatch(content, this.limits);
+    const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
+    return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
 
   /** A batch that was taken in is durable. */

@@ -11,7 +11,7 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import type { HostedGroup } from '../group/index.js';
-import type { ClusterState } from '../machine/cluster/index.js';
+import { type ClusterState, isDrained } from '../machine/cluster/index.js';
 import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
@@ -80,13 +80,19 @@ function requireDispensable(view: MembersView, predecessor: Member): void {
 export async function removeMember(view: MembersView, id: number): Promise<readonly ActorId[]> {
   const actor = asActor(id);
   const cluster = leading(view.cluster, view);
+  const member = await findMember(cluster, actor);
+  requireQuorumWithout(view, actor);
+  await cluster.remove({ actor, instance: member.instance });
+  return cluster.group.members.committed.voters;
+}
+
+/** Throws INVALID_ARGUMENT where there is none of that actor id. */
+export async function findMember(cluster: Cluster, actor: ActorId): Promise<Member> {
   const find = (): Member | undefined => cluster.state.members.find((each) => each.actor === actor);
   // That there is none is final, so it is said only where a majority confirms that this node is not behind.
   const member = find() ?? (await cluster.group.confirmReadIndex().then(find));
   if (member === undefined) throw invalidArgument(`actor ${actor} is no member`);
-  requireQuorumWithout(view, actor);
-  await cluster.remove({ actor, instance: member.instance });
-  return cluster.group.members.committed.voters;
+  return member;
 }
 
 /** Hands leadership to `id`, 0 for anybody; resolves with the leader then, where that is known. */
@@ -94,6 +100,10 @@ export async function transferLeadership(view: MembersView, id: number): Promise
   const stream = leading(view.stream, view);
   const to = id === 0 ? undefined : asActor(id);
   if (to === view.self.actor) return to;
+  if (to !== undefined && view.cluster !== undefined && isDrained(view.cluster.state, to))
+    throw invalidArgument(
+      `actor_id: actor ${to} is drained: \`flotilla cluster drain ${to} --end\` lets it lead again`,
+    );
   if (to !== undefined && !stream.group.membership.voters.includes(to)) {
     // The same: another node may lead by now, of whose voters this one has not heard.
     await stream.group.confirmReadIndex();
@@ -170,11 +180,11 @@ function requireQuorum(next: Configuration, membership: Membership, view: Member
   throw new FlotillaError(
     'QUORUM_AT_RISK',
     `without actor ${leaving} the cluster could not go on: of the voters that decide (${voters.join(', ')}), ` +
-      `${away.join(', ')} can't be reached. Nothing was changed: ${wayOut}`,
+      `${away.map((each) => `actor ${each}`).join(', ')} can't be reached. Nothing was changed: ${wayOut}`,
   );
 }
 
-function asActor(id: number): ActorId {
+export function asActor(id: number): ActorId {
   if (Number.isInteger(id) && id >= 1 && id <= LIMITS.actorIdMax) return actorId(id);
   throw invalidArgument(`actor_id: ${id} is no actor id: 1 to ${LIMITS.actorIdMax}`);
 }

@@ -2,7 +2,9 @@ import { FlotillaError, LIMITS } from '../base/index.js';
 import { compileNamespaces, type EventId, parseEventId } from '../event/index.js';
 import { type ConsumerGroup, type CounterRange, joined, type Unparking, without } from '../machine/stream/index.js';
 import { type ParkedEvent, parkedEventOf, type Stream } from '../stream/index.js';
+import type { Scope } from './authorize.js';
 import { groupOf } from './group-info.js';
+import { requireVisible } from './group-scope.js';
 import { committedEnd } from './read-position.js';
 import { countOf } from './read-request.js';
 import type { Reader } from './reading.js';
@@ -38,11 +40,15 @@ export async function* listParked(
   stream: Stream,
   request: ParkedRequest,
   reader: Reader,
+  scope: Scope | undefined,
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-  const selects = selectionOf(request);
+  const isAsked = selectionOf(request);
+  // A group may have parked events while it had a wider filter.
+  const selects = (namespace: string): boolean => isAsked(namespace) && (scope?.matches(namespace) ?? true);
   const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
   let left = countOf(request.limit, 'limit');
   const group = await findGroup(stream, request.group);
+  requireVisible(stream, request.group, scope);
   for await (const page of standing(stream, group, reader, after)) {
     const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
     yield* inMessages(events.slice(0, left));

@@ -1,36 +1,14 @@
-import { type ActorId, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../base/index.js';
+import type { Proposed } from '../machine/index.js';
 import type { Stream, SubmittedBatch } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
-import { authorize, type Caller } from './authorize.js';
-import type { Intake, NewBatch, Receipt } from './intake.js';
-import { knownStream, type Streams, withLeader } from './streams.js';
-
-/** A batch, and the number by which its producer knows the answer. */
-export interface NumberedBatch {
-  /** A number from 1 on, as text, because it may have all 64 bits. */
-  readonly requestId: string;
-  /** Or why it is none. */
-  readonly batch: NewBatch | FlotillaError;
-}
-
-export type ProduceAnswer =
-  | { readonly kind: 'receipt'; readonly requestId: string; readonly receipt: Receipt }
-  | { readonly kind: 'failure'; readonly requestId: string; readonly failure: FlotillaError }
-  /** Where the stream's leader is, and which other nodes could take batches: HOST:PORT. */
-  | {
-      readonly kind: 'leader';
-      readonly actor: ActorId;
-      readonly address: string;
-      readonly members: readonly string[];
-    };
-
-/** A producer, as it sends and hears. */
-export interface ProducerStream {
-  /** Calls `onBatch` for each batch in turn, waiting for the promise that it may return. Resolves behind the last. */
-  receive(onBatch: (batch: NumberedBatch) => Promise<void> | undefined): Promise<void>;
-  /** A promise where the producer's pace has to be waited for; rejects with CANCELLED when it is gone. */
-  answer(answer: ProduceAnswer): Promise<void> | undefined;
-}
+import { authorize } from './authorize.js';
+import type { Calls } from './calls.js';
+import type { Intake, NewBatch } from './intake.js';
+import { PassedOnProducer } from './passed-on-sessions.js';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
+import { countEvents } from './rate-limits.js';
+import { knownStream, StreamElsewhere, type Streams, withLeader } from './streams.js';
 
 export interface ProduceSessionOptions {
   readonly streams: Streams;
@@ -38,6 +16,12 @@ export interface ProduceSessionOptions {
   readonly metrics: Metrics;
   readonly caller: Caller;
   readonly call: ProducerStream;
+  readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
+}
+
+/** Appends a batch here. One that another node has passed on bears that one's id, and goes no further. */
+export function proposed({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
+  return via === undefined ? stream.submit(batch.body, batch) : stream.proposeFor(via, batch.body, batch);
 }
 
 /**
@@ -56,6 +40,8 @@ export class ProduceSession {
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
   private stream: Stream | undefined;
+  /** What it sends to streams that only other nodes have. */
+  private readonly passedOn = new Map<GroupId, PassedOnProducer>();
   /** The leader and its term: on another route a batch might overtake those that are open. */
   private route = '';
   /** What the producer was told last of the leader and the members. */
@@ -99,18 +85,20 @@ export class ProduceSession {
     const { requestId, batch } = numbered;
     try {
       if (batch instanceof FlotillaError) throw batch;
-      authorize(this.options.caller, 'append', batch.stream);
       if (requestId === '0') throw invalidArgument('request_id: number the requests from 1 on');
       if (this.refusal !== undefined) throw this.refusal;
+      // Before the stream is looked for: a caller must not learn whether another one exists.
+      authorize(this.options.caller, 'append', batch.stream);
       const stream = knownStream(this.options.streams, batch.stream);
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
       const route = `${stream.group.term} ${stream.group.leader}`;
       if (route !== this.route && this.openBatches > 0) return this.allSettled().then(() => this.onBatch(numbered));
       this.route = route;
-      void this.append(stream, requestId, this.options.intake.take(batch, stream));
+      countEvents(this.options.caller, batch.content);
+      void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
     } catch (error) {
-      return this.fail(requestId, error);
+      return this.refused(numbered, error);
     }
     return this.isFull() ? this.settled() : undefined;
   }
@@ -120,9 +108,40 @@ export class ProduceSession {
     try {
       await this.options.streams.seek(name);
     } catch (error) {
-      return await this.fail(numbered.requestId, error);
+      return await this.refused(numbered, error);
     }
     return await this.onBatch(numbered);
+  }
+
+  private refused({ requestId, batch }: NumberedBatch, error: unknown): Promise<void> | undefined {
+    const isElsewhere = error instanceof StreamElsewhere && this.options.caller.via === undefined;
+    if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
+    return this.passOn(requestId, batch, error);
+  }
+
+  private async passOn(requestId: string, batch: NewBatch, stream: StreamElsewhere): Promise<void> {
+    try {
+      countEvents(this.options.caller, batch.content);
+      const producer = this.passedOn.get(stream.group) ?? (await this.beginElsewhere(stream));
+      const sent = producer.take(requestId, batch);
+      this.openBatches++;
+      await sent;
+    } catch (error) {
+      await this.fail(requestId, error);
+    }
+  }
+
+  private async beginElsewhere(stream: StreamElsewhere): Promise<PassedOnProducer> {
+    const { caller, intake, calls } = this.options;
+    const { signal } = this.ending;
+    const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
+      await this.send(answer);
+      if (answer.kind !== 'leader') this.hasSettled(0);
+    };
+    const producer = await PassedOnProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
+    this.passedOn.set(stream.group, producer);
+    void producer.ended().then((reason) => this.endWith(reason));
+    return producer;
   }
 
   private async append(stream: Stream, requestId: string, batch: SubmittedBatch): Promise<void> {
@@ -130,17 +149,21 @@ export class ProduceSession {
     this.openBatches++;
     this.openBytes += body.body.byteLength;
     try {
-      const proposed = await stream.submit(body, batch);
-      const receipt = await this.options.intake.receiptFor(stream, body, proposed);
+      const place = await proposed(this.options.caller, stream, batch);
+      const receipt = await this.options.intake.receiptFor(stream, body, place);
       await this.send({ kind: 'receipt', requestId, receipt });
     } catch (error) {
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
     } finally {
-      this.openBatches--;
-      this.openBytes -= body.body.byteLength;
-      while (this.waiting.length > 0) this.waiting.shift()?.();
-      this.endBehindRefusal();
+      this.hasSettled(body.body.byteLength);
     }
+  }
+
+  private hasSettled(bytes: number): void {
+    this.openBatches--;
+    this.openBytes -= bytes;
+    while (this.waiting.length > 0) this.waiting.shift()?.();
+    this.endBehindRefusal();
   }
 
   private isFull(): boolean {

@@ -1,5 +1,5 @@
 import { LIMITS } from '../base/index.js';
-import type { Event, StoredBatch } from '../event/index.js';
+import { type Event, type StoredBatch, sizeOf } from '../event/index.js';
 import { inTurns, type Turns } from '../stream/index.js';
 import { eventsIn, type GatheredEvents, openingStoredBatch, positionsOf, type Selection } from '../wire/index.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
@@ -10,7 +10,7 @@ const EVENTS_AT_ONCE = 16;
 /** What a plain event takes in a message beside its texts and data, about: its id most of all. */
 const EVENT_OVERHEAD_BYTES = 64;
 
-/** The reader takes nothing now: the sender gives up its records, awaits `taken`, and goes on behind what it added. */
+/** The reader takes nothing now: the sender gives up its records, awaits `taken`, and goes on behind `lastCounter`. */
 export class ReaderStalled {
   readonly taken: Promise<void>;
 
@@ -35,6 +35,7 @@ export class ReadChunks {
   private collected = nothing();
   /** That of the event that was added last; undefined before the first. */
   lastCounter: number | undefined;
+  private sentCounter: number | undefined;
 
   /** Batches come in the order of the plan, and so are their events to go out. */
   constructor(plan: ReadPlan, sink: ReadSink, turns: Turns, onSent: (events: number, bytes: number) => void) {
@@ -47,6 +48,10 @@ export class ReadChunks {
 
   get isDone(): boolean {
     return this.remaining === 0;
+  }
+
+  get isEmpty(): boolean {
+    return this.collected.count === 0;
   }
 
   /** Adds what was selected of a batch. A promise where the reader's pace must be waited for. */
@@ -114,6 +119,7 @@ export class ReadChunks {
     const { batches, packs, events, bytes, count } = this.collected;
     if (count === 0) return undefined;
     this.collected = nothing();
+    this.sentCounter = this.lastCounter;
     this.onSent(count, bytes);
     // A part has one kind of content.
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
@@ -121,15 +127,39 @@ export class ReadChunks {
     return this.sink.send({ kind: 'events', events });
   }
 
+  /** Sends this very array, while nothing has been collected; like {@link flush}. */
+  sendWhole(events: readonly Event[], bytes: number): Promise<void> | undefined {
+    this.lastCounter = events.at(-1)?.id.counter;
+    this.sentCounter = this.lastCounter;
+    this.onSent(events.length, bytes);
+    return this.sink.send({ kind: 'events', events });
+  }
+
   /** {@link flush}, while there are records that are held for this reader. */
-  private deliver(): Promise<void> | undefined {
-    if (this.collected.count > 0 && this.turns.isDue) return this.turns.next().then(() => this.deliverNow());
+  deliver(): Promise<void> | undefined {
+    if (this.isEmpty) return undefined;
+    if (this.turns.isDue) return this.turns.next().then(() => this.deliverNow());
     return this.deliverNow();
   }
 
   private deliverNow(): Promise<void> | undefined {
+    const open = this.sink.whenOpen?.();
+    if (open !== undefined) return this.deliverWhen(open);
     const taken = this.flush();
     return taken && whileNotStalled(taken);
+  }
+
+  /** What can't leave for long is dropped, for it consists of views of whole records: the sender reads it again. */
+  private async deliverWhen(open: Promise<void>): Promise<void> {
+    try {
+      await whileNotStalled(open);
+    } catch (error) {
+      this.remaining += this.collected.count;
+      this.lastCounter = this.sentCounter;
+      this.collected = nothing();
+      throw error;
+    }
+    await this.deliverNow();
   }
 }
 
@@ -155,11 +185,4 @@ async function whileNotStalled(taken: Promise<void>): Promise<void> {
   } finally {
     clearTimeout(timer);
   }
-}
-
-/** A plain event's texts and data. */
-function sizeOf({ data, namespace, type = '', contentType = '', metadata }: Event): number {
-  let bytes = data.byteLength + namespace.length + type.length + contentType.length;
-  for (const [key, value] of metadata ?? []) bytes += key.length + value.length;
-  return bytes;
 }

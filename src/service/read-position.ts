@@ -88,8 +88,12 @@ export async function endPosition(
 /** The committed event with this id, for a caller that asked for it by `field`. */
 export async function eventAt(stream: Stream, id: EventId, field: string): Promise<StoredEvent> {
   const found = await find(stream, id, field);
-  if (found !== undefined) return found;
-  throw new FlotillaError('NOT_FOUND', `${field}: the stream has no event ${formatEventId(id)}`);
+  if (found?.id.actor === id.actor) return found;
+  throw noSuchEvent(id, field);
+}
+
+export function noSuchEvent(id: EventId, field: string): FlotillaError {
+  return new FlotillaError('NOT_FOUND', `${field}: the stream has no event ${formatEventId(id)}`);
 }
 
 /**
@@ -97,30 +101,24 @@ export async function eventAt(stream: Stream, id: EventId, field: string): Promi
  */
 async function requireEvent(stream: Stream, bound: EventBound): Promise<StoredEvent> {
   const { id, field } = bound;
-  const known = await find(stream, id, field);
-  if (known !== undefined) return known;
-  await confirmEnd(stream, bound);
-  const found = await find(stream, id, field);
-  if (found !== undefined) return found;
+  let found = await find(stream, id, field);
+  if (found === undefined) {
+    await confirmEnd(stream, bound);
+    found = await find(stream, id, field);
+  }
+  // Which actor has that counter is not told: the caller may not be one that may see the event.
+  if (found?.id.actor === id.actor) return found;
   throw new FlotillaError(
     'POSITION_MISMATCH',
     `${field}: the stream has no event ${formatEventId(id)}; is it the id of another stream?`,
   );
 }
 
-/** Undefined where the stream has no event with that counter yet. Throws where it has another, or none any more. */
+/** The event with that counter, of whichever actor; undefined where there is none yet. Throws where it is removed. */
 async function find(stream: Stream, id: EventId, field: string): Promise<StoredEvent | undefined> {
   const found = await locate(stream, id.counter);
-  if (found === undefined) {
-    if (id.counter > firstPosition(stream).afterCounter) return undefined;
-    throw await removed(stream, `${field}: ${formatEventId(id)}`);
-  }
-  if (found.id.actor === id.actor) return found;
-  throw new FlotillaError(
-    'POSITION_MISMATCH',
-    `${field}: event ${id.counter} of this stream is ${formatEventId(found.id)}, not ${formatEventId(id)}; ` +
-      'is it the id of another stream?',
-  );
+  if (found !== undefined || id.counter > firstPosition(stream).afterCounter) return found;
+  throw await removed(stream, `${field}: ${formatEventId(id)}`);
 }
 
 async function confirmEnd(stream: Stream, { id, field }: EventBound): Promise<void> {

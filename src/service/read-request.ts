@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { invalidArgument } from '../base/index.js';
-import { checkChannelName, type Event, type EventId, parseEventId } from '../event/index.js';
-import type { Stream } from '../stream/index.js';
+import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../event/index.js';
+import type { Heard, Stream } from '../stream/index.js';
 import { compileFilter, type Filter, type FilterTerms, LATEST_TIMESTAMP_MS } from '../wire/index.js';
+import type { Scope } from './authorize.js';
 import type { EventBound } from './read-position.js';
 import { requireIncarnation } from './streams.js';
 
@@ -42,28 +43,41 @@ export interface ReadRequest {
   /** … and only with these. */
   readonly fromNow?: boolean;
   readonly consistency?: Consistency;
+  /** In a tail that has caught up: also what is not stored. */
+  readonly nonDurable?: boolean;
   /** Batches that are wanted whole come as they are stored. */
   readonly packed?: boolean;
 }
 
 /** What a reader asked for, checked as far as that needs no reading. No limit, and no last so many, are Infinity. */
 export interface ReadPlan
-  extends Required<Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'packed'>> {
+  extends Required<
+    Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
+  > {
   readonly filter: Filter;
+  /** Equal only for filters that select the same. */
+  readonly filterKey: string;
   readonly start: EventBound | undefined;
   readonly end: EventBound | undefined;
   readonly sinceMs: number;
   readonly untilMs: number;
 }
 
-/** Checks a request in full before anything is read. */
-export function planRead(request: ReadRequest, stream: Stream): ReadPlan {
+/** The filter, of which a reader that may not see all namespaces gets only what is among its own. */
+export function filterFor(terms: FilterTerms, scope: Scope | undefined): Pick<ReadPlan, 'filter' | 'filterKey'> {
+  const whole = compileFilter(terms);
+  const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
+  return { filter, filterKey: JSON.stringify([terms, scope?.globs]) };
+}
+
+/** Checks a request in full before anything is read. `scope`: the namespaces that the reader may see, if not all. */
+export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): ReadPlan {
   checkCombination(request);
   const { incarnation = '', filter = {}, backwards = false, tail = false, fromNow = false, packed = false } = request;
   requireIncarnation(stream, incarnation);
   if (request.channel) checkChannelName(request.channel, 'channel');
   return {
-    filter: compileFilter(filter),
+    ...filterFor(filter, scope),
     start: boundOf(request.startAfter, false, 'start_after') ?? boundOf(request.startAt, true, 'start_at'),
     end: boundOf(request.endBefore, false, 'end_before') ?? boundOf(request.endAt, true, 'end_at'),
     sinceMs: timeOf(request.sinceMs, 'since_ms') ?? 0,
@@ -74,6 +88,7 @@ export function planRead(request: ReadRequest, stream: Stream): ReadPlan {
     tail,
     fromNow,
     consistency: request.consistency ?? 'default',
+    nonDurable: request.nonDurable ?? false,
     packed,
   };
 }
@@ -81,7 +96,7 @@ export function planRead(request: ReadRequest, stream: Stream): ReadPlan {
 /** What contradicts itself, with what the reader is told. */
 function checkCombination(request: ReadRequest): void {
   const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0 } = request;
-  const { backwards = false, tail = false, fromNow = false, channel = '', filter = {} } = request;
+  const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
   const contradictions: readonly (readonly [holds: boolean, why: string])[] = [
     [startAfter !== '' && startAt !== '', 'start_at: give either start_after or start_at'],
     [endBefore !== '' && endAt !== '', 'end_at: give either end_before or end_at'],
@@ -92,6 +107,7 @@ function checkCombination(request: ReadRequest): void {
     [backwards && last !== 0, 'last: backwards, limit says how many; use that'],
     [channel !== '' && hasTerms(filter), 'channel: it says which events; leave out the glob and the filter'],
     [fromNow && !tail, 'from_now: there is nothing to read from now on without tail'],
+    [nonDurable && !tail, 'non_durable: what is not stored comes only to a tail; ask for one'],
     [fromNow && last !== 0, 'last: nothing comes before from_now; leave out one of the two'],
   ];
   const met = contradictions.find(([holds]) => holds);
@@ -131,7 +147,9 @@ export type ReadPart =
   | { readonly kind: 'batches'; readonly batches: readonly Uint8Array[] }
   /** Events of many batches, see `GatheredEvents`; only where a reader takes batches as they are stored. */
   | { readonly kind: 'gathered'; readonly gathered: readonly Uint8Array[] }
-  | { readonly kind: 'caught-up' };
+  | { readonly kind: 'caught-up' }
+  /** In a tail that has caught up; only where it is asked for. */
+  | ({ readonly kind: 'non-durable' } & Heard);
 
 /** What a read stands on. */
 export interface ReadStarted {
@@ -147,6 +165,8 @@ export interface ReadStarted {
 export interface Sink<Part> {
   /** A promise where the next part has to wait. Rejects with CANCELLED when the reader is gone. */
   send(part: Part): Promise<void> | undefined;
+  /** A promise where nothing can leave for now: whatever is sent even so waits, and what it consists of with it. */
+  whenOpen?(): Promise<void> | undefined;
 }
 
 export type ReadSink = Sink<ReadPart>;

@@ -1,12 +1,13 @@
 import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { Event, EventId } from '../event/index.js';
-import { type GlobReads, inTurns, type LogMatches, type Stream } from '../stream/index.js';
+import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../stream/index.js';
 import type { GatheredEvents, LogRecord } from '../wire/index.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
 import { type CommittedEnd, committedEnd, keptFrom, lastCounterAt, locate } from './read-position.js';
 import { backwardRecords, batchesIn, type ReadRange, resolveRange, selecting } from './read-range.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 import type { Reader } from './reading.js';
+import type { FanOut, SharedTails } from './shared-tails.js';
 
 /** Sends what a plan asks for, at the reader's pace; each reader has a cursor of its own. */
 export class ReadSession {
@@ -14,9 +15,10 @@ export class ReadSession {
   private readonly plan: ReadPlan;
   private readonly sink: ReadSink;
   private readonly reader: Reader;
+  private readonly tails: SharedTails;
   private readonly chunks: ReadChunks;
   private readonly matching: GlobReads;
-  /** The record of which events are being sent. */
+  /** The record of the first event that was not sent. */
   private at = logIndex(0);
   /** Bytes of batches since the last look at the time. */
   private worked = 0;
@@ -26,13 +28,15 @@ export class ReadSession {
     plan: ReadPlan;
     sink: ReadSink;
     reader: Reader;
+    tails: SharedTails;
     onSent: (events: number, bytes: number) => void;
   }) {
-    const { stream, plan, sink, reader, onSent } = options;
+    const { stream, plan, sink, reader, tails, onSent } = options;
     this.stream = stream;
     this.plan = plan;
     this.sink = sink;
     this.reader = reader;
+    this.tails = tails;
     this.matching = stream.byNamespace(reader).matching(plan.filter.namespaces);
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
   }
@@ -63,8 +67,13 @@ export class ReadSession {
     if (plan.backwards) return await this.sendBackwards(range);
     const next = await this.sendThrough(range, range.first, range.last);
     if (!plan.tail || this.chunks.isDone) return;
-    await this.sink.send({ kind: 'caught-up' });
-    await this.follow(range, next);
+    const follow = async (listener?: Listener): Promise<void> => {
+      await this.sink.send({ kind: 'caught-up' });
+      const run = (fanOut?: FanOut): Promise<void> => this.follow(range, next, listener, fanOut);
+      const canShare = !plan.packed && plan.sinceMs === 0 && plan.limit === Number.POSITIVE_INFINITY;
+      await (canShare ? this.tails.with(this.stream, plan.filterKey, plan.filter, run) : run());
+    };
+    await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
   }
 
   /** The end of the stream as of now, confirmed with a majority where that was asked for or can be had. */
@@ -93,7 +102,7 @@ export class ReadSession {
   }
 
   /** Sends what is committed, from record `first` through `last`; returns the index after the last one sent. */
-  private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex): Promise<LogIndex> {
+  private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
     let next = first;
     while (next <= last && !this.chunks.isDone) {
       this.reader.requireThere();
@@ -101,10 +110,24 @@ export class ReadSession {
       const rest = this.restOf(range);
       next = await keptFrom(this.stream, next, rest.afterCounter);
       if (next > last) break;
-      next = await this.untilStalled(() => this.sendSome(rest, next, last));
+      const shared = fanOut?.isWorthwhile === true ? await this.sendShared(rest, next, fanOut) : undefined;
+      next = shared ?? (await this.untilStalled(() => this.sendSome(rest, next, last)));
     }
-    await this.chunks.flush();
     return next;
+  }
+
+  /** One step with other tails; returns the index to go on from, or undefined where there is no such step. */
+  private async sendShared(range: ReadRange, from: LogIndex, fanOut: FanOut): Promise<LogIndex | undefined> {
+    const step = await fanOut.stepFrom(from, this.reader);
+    await this.tails.turn();
+    if (this.reader.isDue) await this.reader.next();
+    if (step === undefined) return undefined;
+    const { events, bytes, next } = step;
+    const [first] = events;
+    if (first === undefined) return next;
+    if (first.id.counter <= range.afterCounter) return undefined;
+    // Neither is awaited here: a reader that stalls would keep the step in memory.
+    return this.sink.whenOpen?.()?.then(() => from) ?? this.chunks.sendWhole(events, bytes)?.then(() => next) ?? next;
   }
 
   /** One step; returns the index to go on from. */
@@ -118,10 +141,17 @@ export class ReadSession {
     return advanced(next, logIndex(found.through + 1), 'a read');
   }
 
-  /** Runs a step that sends records. A reader that stalls gives them up, and goes on with the one at which it was. */
+  /**
+   * Runs a step that sends records, and all that it has found: what would wait for the next step would keep them in
+   * memory. A reader that stalls gives them up, and goes on with the one at which it was.
+   */
   private async untilStalled(step: () => Promise<LogIndex>): Promise<LogIndex> {
     try {
-      return await this.reader.withRecords(step);
+      return await this.reader.withRecords(async () => {
+        const next = await step();
+        await this.chunks.deliver();
+        return next;
+      });
     } catch (error) {
       if (!(error instanceof ReaderStalled)) throw error;
       await this.matching.forget();
@@ -142,7 +172,6 @@ export class ReadSession {
   private async sendBackwards(range: ReadRange): Promise<void> {
     for (let { last } = range; last >= range.first; )
       last = await this.untilStalled(() => this.sendSomeBackwards({ ...this.restOf(range), last }));
-    await this.chunks.flush();
   }
 
   /** Goes through to the end of the read, which is before its first record. */
@@ -157,15 +186,26 @@ export class ReadSession {
     return logIndex(range.first - 1);
   }
 
-  private async follow(range: ReadRange, first: LogIndex): Promise<void> {
+  private async follow(range: ReadRange, first: LogIndex, listener?: Listener, fanOut?: FanOut): Promise<void> {
     const { plan, stream, reader } = this;
     let next = first;
     while (!this.chunks.isDone) {
-      if (plan.consistency === 'local') await stream.group.waitCommitted(next, reader.signal);
-      else await stream.arrivals.reached(next, reader.signal);
-      const behind = await this.sendThrough(range, next, this.stream.group.commitIndex);
+      const stored =
+        plan.consistency === 'local'
+          ? stream.group.waitCommitted(next, reader.signal)
+          : stream.arrivals.reached(next, reader.signal);
+      if (listener !== undefined) await this.listen(listener, stored);
+      await stored;
+      const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
       if (!this.chunks.isDone) next = advanced(next, behind, 'a tail');
     }
+  }
+
+  /** What is not stored goes out until there is something that is. */
+  private async listen(listener: Listener, stored: Promise<void>): Promise<void> {
+    const { sink } = this;
+    for await (const heard of listener.until(stored, () => sink.whenOpen?.()))
+      await sink.send({ kind: 'non-durable', ...heard });
   }
 
   /** Where the events of packs may lie among each other's, or are asked about one by one, they go out so. */
@@ -190,7 +230,7 @@ export class ReadSession {
   }
 
   private async sendRecord(range: ReadRange, record: LogRecord): Promise<void> {
-    this.at = record.index;
+    if (this.chunks.isEmpty) this.at = record.index;
     const batches = batchesIn(range, record);
     if (this.plan.backwards) batches.reverse();
     for (const batch of batches) {

@@ -1,29 +1,40 @@
 import type { EventLimits } from '../event/index.js';
-import type { Storage } from '../group/index.js';
+import type { GroupRestoring, Storage } from '../group/index.js';
+import { Passwords } from '../security/index.js';
 import type { Metrics } from '../telemetry/index.js';
+import { AccessUseCases, confirmedAccounts } from './access.js';
 import { BackupUseCases } from './backup.js';
+import { callsOver } from './calls.js';
 import { Catalogue } from './catalogue.js';
 import { ChannelUseCases } from './channels.js';
 import { type AskNode, ClusterUseCases, type ClusterView } from './cluster.js';
 import { EventUseCases } from './events.js';
 import { GroupUseCases } from './groups.js';
 import { Intake } from './intake.js';
-import { LeaderCalls, type Relay } from './leader-calls.js';
+import { LogIn } from './log-in.js';
 import { type NewAllowance, Reading } from './reading.js';
+import type { Relay, RelayedCalls } from './relayed-calls.js';
+import { RestoreUseCases } from './restore.js';
+import { StatusUseCases } from './status-events.js';
 import { StreamUseCases } from './stream-use-cases.js';
 import type { Streams } from './streams.js';
+import type { OnSubscribed } from './subscriptions.js';
+import { type TokenOptions, TokenUseCases } from './tokens.js';
 import { TraceUseCases } from './traces.js';
+import { WebhookUseCases } from './webhooks.js';
 
 export interface ServiceOptions {
   readonly streams: Streams;
   readonly limits: EventLimits;
   readonly metrics: Metrics;
-  readonly storage: Pick<Storage, 'group'>;
+  readonly storage: Pick<Storage, 'group'> & GroupRestoring;
   /** As of the moment at which it is asked for. */
   readonly view: () => ClusterView;
   readonly askNode: AskNode;
   readonly newAllowance: NewAllowance;
   readonly relay: Relay;
+  readonly tokens: Omit<TokenOptions, 'logIn'>;
+  readonly onSubscribed?: OnSubscribed | undefined;
 }
 
 /**
@@ -36,27 +47,39 @@ export class Service {
   readonly streams: StreamUseCases;
   readonly cluster: ClusterUseCases;
   readonly backups: BackupUseCases;
+  readonly restores: RestoreUseCases;
   readonly groups: GroupUseCases;
   readonly channels: ChannelUseCases;
+  readonly webhooks: WebhookUseCases;
   /** What other nodes pass on to this one. */
-  readonly leaderCalls: LeaderCalls;
+  readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
+  readonly access: AccessUseCases;
+  readonly tokens: TokenUseCases;
+  readonly status: StatusUseCases;
   /** What it takes in of producers, which ends with {@link Intake.drain}. */
   readonly intake: Intake;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, askNode } = options;
+    const { streams, limits, metrics, storage, view, askNode, onSubscribed } = options;
     const reading = new Reading(options.newAllowance);
     this.intake = new Intake({ limits, metrics });
-    const leader = new LeaderCalls(streams, options.relay);
-    this.leaderCalls = leader;
-    this.events = new EventUseCases({ streams, metrics, reading, leader, intake: this.intake });
-    const catalogue = new Catalogue(streams, leader, view);
-    this.streams = new StreamUseCases({ streams, reading, leader, catalogue });
-    this.groups = new GroupUseCases({ streams, reading, leader, intake: this.intake });
-    this.channels = new ChannelUseCases(streams, leader);
-    this.traces = new TraceUseCases(streams, reading);
-    this.cluster = new ClusterUseCases(view, askNode, leader);
-    this.backups = new BackupUseCases({ streams, storage, reading, clusterId: () => view().clusterId });
+    const calls = callsOver(options.relay, streams);
+    this.relayedCalls = calls.relayed;
+    this.events = new EventUseCases({ streams, metrics, reading, calls, intake: this.intake, onSubscribed });
+    const catalogue = new Catalogue(streams, calls.leader, view);
+    this.streams = new StreamUseCases({ streams, reading, calls, catalogue });
+    this.groups = new GroupUseCases({ streams, reading, calls, intake: this.intake, onSubscribed });
+    this.channels = new ChannelUseCases(streams, calls);
+    this.webhooks = new WebhookUseCases(calls);
+    this.traces = new TraceUseCases(streams, reading, calls);
+    this.cluster = new ClusterUseCases(view, askNode, calls.leader);
+    this.status = new StatusUseCases(calls.leader);
+    const passwords = new Passwords();
+    const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
+    this.access = new AccessUseCases({ view, leader: calls.leader, passwords, logIn });
+    this.tokens = new TokenUseCases({ ...options.tokens, logIn });
+    this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
+    this.backups = new BackupUseCases({ streams, storage, reading, calls, clusterId: () => view().clusterId });
   }
 }

@@ -1,5 +1,13 @@
-import { counter, invalidArgument, LIMITS } from '../base/index.js';
-import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId } from '../event/index.js';
+import { type Caller, counter, invalidArgument, LIMITS } from '../base/index.js';
+import {
+  compileGlob,
+  DEFAULT_GLOB,
+  DEFAULT_STREAM,
+  type EventId,
+  type Glob,
+  type NamespaceFilter,
+  narrowed,
+} from '../event/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,
@@ -9,11 +17,13 @@ import {
 } from '../machine/stream/index.js';
 import type { NamespaceCount, Stream } from '../stream/index.js';
 import type { proto } from '../wire/index.js';
-import { authorize, type Caller } from './authorize.js';
+import { authorize, isPermitted, namespacesFor } from './authorize.js';
+import type { Calls } from './calls.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
-import type { LeaderCall, LeaderCalls } from './leader-calls.js';
+import type { LeaderCall } from './leader-calls.js';
 import { committedEnd, locate, notOvertaken } from './read-position.js';
 import { Reader, type Reading } from './reading.js';
+import type { Answering, Listing } from './stream-calls.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** A stream as this node knows it; see proto/flotilla/v1/stream_service.proto. */
@@ -26,9 +36,12 @@ export interface StreamInfo extends Omit<proto.StreamInfo, 'settings' | 'firstId
   readonly lastId: EventId | undefined;
 }
 
-/** A change of a stream's settings; what is absent stays as it is. */
-interface StreamChange {
+interface StreamName {
   readonly stream: string;
+}
+
+/** A change of a stream's settings; what is absent stays as it is. */
+interface StreamChange extends StreamName {
   readonly changes: SettingsChanges;
   readonly validation?: ValidationChanges | undefined;
 }
@@ -47,7 +60,7 @@ export interface NamespaceSummary {
 export interface StreamUseCasesOptions {
   readonly streams: Streams;
   readonly reading: Reading;
-  readonly leader: LeaderCalls;
+  readonly calls: Pick<Calls, 'leader' | 'anywhere'>;
   /** Which streams there are, and where. */
   readonly catalogue: Catalogue;
 }
@@ -57,19 +70,30 @@ export interface StreamUseCasesOptions {
  * one is made or deleted.
  */
 export class StreamUseCases {
+  readonly show: Answering<StreamName, StreamInfo>;
+  /** The namespaces of a stream in order, some at a time. */
+  readonly namespaces: Listing<NamespacesRequest, readonly NamespaceSummary[]>;
+  /** Changes settings; resolves when they are in force here, with the stream as its leader has it then. */
+  readonly change: LeaderCall<StreamChange, StreamInfo>;
   private readonly streams: Streams;
   private readonly reading: Reading;
   private readonly catalogue: Catalogue;
-  private readonly changeAtLeader: LeaderCall<StreamChange, void>;
 
-  constructor({ streams, reading, leader, catalogue }: StreamUseCasesOptions) {
+  constructor({ streams, reading, calls, catalogue }: StreamUseCasesOptions) {
     this.streams = streams;
     this.reading = reading;
     this.catalogue = catalogue;
-    this.changeAtLeader = leader.define({
+    const { leader, anywhere } = calls;
+    this.show = anywhere.answering('streams.show', (caller, request) => this.showHere(caller, request));
+    this.namespaces = anywhere.listing('streams.namespaces', (...call) => this.namespacesHere(...call));
+    this.change = leader.define({
       name: 'streams.change',
       action: 'manage',
-      run: (stream, { changes, validation }) => stream.changeSettings(changes, validation),
+      run: async (stream, { changes, validation }) => {
+        checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+        await stream.changeSettings(changes, validation);
+        return await infoOf(catalogue, stream);
+      },
     });
   }
 
@@ -82,10 +106,10 @@ export class StreamUseCases {
     return await this.catalogue.create(caller, request);
   }
 
-  /** All streams, in the order in which they were made. */
+  /** All streams that the caller may read, in the order in which they were made. */
   async list(caller: Caller): Promise<readonly StreamSummary[]> {
     authorize(caller, 'read');
-    return await this.catalogue.list();
+    return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name));
   }
 
   /** Deletes a stream with all that it holds, on every node; a node that is away does so when it is back. */
@@ -94,39 +118,24 @@ export class StreamUseCases {
     await this.catalogue.delete(caller, { stream: name });
   }
 
-  async show(caller: Caller, name: string): Promise<StreamInfo> {
+  private async showHere(caller: Caller, { stream: name }: StreamName): Promise<StreamInfo> {
     authorize(caller, 'read', name);
     return await infoOf(this.catalogue, await findStream(this.streams, name));
   }
 
-  /** Changes settings; resolves when they are in force here, with the stream as it is then. */
-  async change(
-    caller: Caller,
-    name: string,
-    changes: SettingsChanges,
-    validation?: ValidationChanges,
-  ): Promise<StreamInfo> {
-    authorize(caller, 'manage', name);
-    const stream = await findStream(this.streams, name);
-    checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
-    await this.changeAtLeader(caller, { stream: name, changes, validation });
-    return await infoOf(this.catalogue, stream);
-  }
-
-  /** The namespaces of a stream in order, some at a time. */
-  async *namespaces(
+  private async *namespacesHere(
     caller: Caller,
     request: NamespacesRequest,
     signal: AbortSignal,
   ): AsyncGenerator<readonly NamespaceSummary[], void, void> {
-    authorize(caller, 'read', request.stream, [request.glob || DEFAULT_GLOB]);
+    const scope = namespacesFor(caller, 'read', request.stream);
     const { reading, streams } = this;
     reading.enter();
     try {
       const { after = '', limit = 0 } = request;
       const stream = await findStream(streams, request.stream);
       if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
-      const glob = compileGlob(request.glob || DEFAULT_GLOB);
+      const glob = globFor(request.glob, scope);
       // A node that holds an older log than the others may list what they gave up: a majority has what is listed.
       await committedEnd(stream);
       await reading.lists.take(1, signal);
@@ -163,6 +172,13 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       logTimeMs: timeMs,
     };
   });
+}
+
+/** What a caller lists that may not see all namespaces is among its own. */
+function globFor(pattern: string | undefined, scope: NamespaceFilter | undefined): Glob {
+  const glob = compileGlob(pattern || DEFAULT_GLOB);
+  if (scope === undefined) return glob;
+  return { ...glob, ...narrowed(glob, scope), everything: false };
 }
 
 /** `limit`: of all pages together; 0: none. */

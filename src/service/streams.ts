@@ -1,5 +1,6 @@
-import { FlotillaError } from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, type Member } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
+import type { CatalogueEntry } from '../machine/cluster/index.js';
 import type { StreamSettings } from '../machine/stream/index.js';
 import type { Stream, StreamGroup } from '../stream/index.js';
 
@@ -10,11 +11,33 @@ export interface Led {
   };
 }
 
+interface WithLeader {
+  readonly group: Pick<StreamGroup, 'leader'>;
+}
+
+/** This node has no replica of the stream, and others have. */
+export class StreamElsewhere extends FlotillaError {
+  readonly stream: string;
+  readonly group: GroupId;
+  readonly holders: readonly ActorId[];
+
+  /** Those first that can be reached. */
+  constructor({ name, group }: CatalogueEntry, holders: readonly Member[]) {
+    const where = holders.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
+    super('NOT_LEADER', `stream "${name}" is not on this node; nothing was done: ask one of ${where}`, {
+      leader: holders[0]?.address,
+    });
+    this.stream = name;
+    this.group = group;
+    this.holders = holders.map(({ actor }) => actor);
+  }
+}
+
 /** The streams that this node serves. */
 export interface Streams {
   /**
    * The stream, where this node has it; undefined where it knows of none, or not yet: see {@link seek}. Throws
-   * NOT_LEADER where other nodes have it, and NOT_READY while the cluster is still forming.
+   * {@link StreamElsewhere}, and NOT_READY while the cluster is still forming.
    */
   find(name: string): Stream | undefined;
   /**
@@ -23,7 +46,7 @@ export interface Streams {
    */
   seek(name: string): Promise<Stream>;
   /** HOST:PORT of the leader, where it is known. */
-  leaderAddress(led: Led): string | undefined;
+  leaderAddress(led: WithLeader): string | undefined;
   /** HOST:PORT of every member. */
   memberAddresses(): string[];
 }
@@ -48,7 +71,7 @@ export async function findStream(streams: Streams, name: string): Promise<Stream
 }
 
 /** A refusal that sends the client to the leader says where that is. */
-export function withLeader(error: unknown, streams: Streams, led: Led): unknown {
+export function withLeader(error: unknown, streams: Streams, led: WithLeader): unknown {
   const isForLeader = error instanceof FlotillaError && (error.code === 'NOT_LEADER' || error.code === 'NO_LEADER');
   if (!isForLeader || error.leader !== undefined) return error;
   return new FlotillaError(error.code, error.message, { cause: error, leader: streams.leaderAddress(led) });
@@ -57,7 +80,7 @@ export function withLeader(error: unknown, streams: Streams, led: Led): unknown 
 /** Runs it, and adds where the leader is to its refusal. */
 export async function pointingAtLeader<Result>(
   streams: Streams,
-  led: Led,
+  led: WithLeader,
   run: () => Promise<Result>,
 ): Promise<Result> {
   try {

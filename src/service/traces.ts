@@ -1,11 +1,13 @@
-import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.js';
+import { type Caller, type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.js';
 import { type Event, formatEventId } from '../event/index.js';
 import type { Stream } from '../stream/index.js';
 import type { proto } from '../wire/index.js';
-import { authorize, type Caller } from './authorize.js';
+import { namespacesFor, type Scope } from './authorize.js';
+import type { Calls } from './calls.js';
 import { getEvent, readEvent } from './events.js';
 import { committedEnd, removed } from './read-position.js';
 import { Reader, type Reading } from './reading.js';
+import type { Listing } from './stream-calls.js';
 import { findStream, pointingAtLeader, type Streams } from './streams.js';
 
 /** The fields are those of the call: proto/flotilla/v1/trace_service.proto. */
@@ -25,17 +27,23 @@ export interface TracePart {
 
 /** What events caused, and what caused them. */
 export class TraceUseCases {
+  /** An event, and behind it what it caused, in the order of the stream; or what caused it, step by step. */
+  readonly trace: Listing<TraceRequest, TracePart>;
   private readonly streams: Streams;
   private readonly reading: Reading;
 
-  constructor(streams: Streams, reading: Reading) {
+  constructor(streams: Streams, reading: Reading, { anywhere }: Pick<Calls, 'anywhere'>) {
     this.streams = streams;
     this.reading = reading;
+    this.trace = anywhere.listing('traces.trace', (...call) => this.traceHere(...call));
   }
 
-  /** An event, and behind it what it caused, in the order of the stream; or what caused it, step by step. */
-  async *trace(caller: Caller, request: TraceRequest, signal: AbortSignal): AsyncGenerator<TracePart, void, undefined> {
-    authorize(caller, 'read', request.stream);
+  private async *traceHere(
+    caller: Caller,
+    request: TraceRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<TracePart, void, undefined> {
+    const scope = namespacesFor(caller, 'read', request.stream);
     const { reading, streams } = this;
     reading.enter();
     try {
@@ -44,10 +52,10 @@ export class TraceUseCases {
       const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
       const reader = new Reader(reading, signal);
       const { index: through } = await committedEnd(stream);
-      const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader));
+      const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
       await reading.lists.take(1, signal);
       try {
-        const trace = { event, maxDepth, stream, reader };
+        const trace = { event, maxDepth, stream, reader, scope };
         yield* limited(request.up === true ? upwards(trace) : downwards(trace, through), limit);
       } finally {
         reading.lists.give(1);
@@ -63,17 +71,19 @@ interface Trace {
   readonly maxDepth: number;
   readonly stream: Stream;
   readonly reader: Reader;
+  /** A trace ends at an event that the caller may not see, as at one that is not there. */
+  readonly scope: Scope | undefined;
 }
 
 async function* downwards(
-  { event, maxDepth, stream, reader }: Trace,
+  { event, maxDepth, stream, reader, scope }: Trace,
   through: LogIndex,
 ): AsyncGenerator<readonly TracedEvent[], void, undefined> {
   yield [tracedOf(event, 0)];
   const { id } = event;
   try {
     const index = await stream.group.indexOfCounter(id.counter);
-    if (index !== undefined) return yield* stream.descendants({ id, index, maxDepth }, through, reader);
+    if (index !== undefined) return yield* stream.descendants({ id, index, maxDepth, within: scope }, through, reader);
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED')) throw error;
   }
@@ -89,9 +99,11 @@ async function* upwards({
   maxDepth,
   stream,
   reader,
+  scope,
 }: Trace): AsyncGenerator<readonly TracedEvent[], void, undefined> {
   let next: Event | undefined = event;
   for (let depth = 0; next !== undefined && depth <= maxDepth; depth++) {
+    if (scope?.matches(next.namespace) === false) return;
     yield [tracedOf(next, depth)];
     next = await causeOf(next, stream, reader);
   }

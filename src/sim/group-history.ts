@@ -31,6 +31,8 @@ export class GroupHistory {
   private readonly replayed = new Map<number, string>();
   /** … and of those that have an answer. */
   private readonly answered = new Set<string>();
+  /** Counters of the events that concern the group and are not settled. */
+  private readonly open = new Set<number>();
   private firstCounter = 1;
 
   get state(): ConsumerGroup | undefined {
@@ -57,6 +59,7 @@ export class GroupHistory {
         const counters = this.wanted.get(namespace) ?? [];
         this.wanted.set(namespace, counters);
         counters.push(id.counter);
+        this.open.add(id.counter);
         this.last = id.counter;
       }
     }
@@ -84,6 +87,7 @@ export class GroupHistory {
     this.groups.progress(progress);
     if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
     if (progress.generation !== this.state?.generation) return;
+    this.requireAnswers(progress);
     const { copies } = progress.unparking ?? {};
     for (const [copy, id] of copies === undefined ? [] : this.parked) {
       const isReplay = isIn(copies ?? [], copy);
@@ -93,6 +97,17 @@ export class GroupHistory {
     }
     for (const copy of this.replayed.keys())
       if (isIn(joined(progress.replayed ?? []), copy)) this.replayed.delete(copy);
+  }
+
+  /** A group passes an event that concerns it only by one answer, or where retention has taken it. */
+  private requireAnswers({ acknowledged, parked, replayed = [] }: GroupProgress): void {
+    const settled = [...this.open].filter((each) => this.isSettled(each));
+    for (const each of settled) this.open.delete(each);
+    const answers = acknowledged + parked - replayed.length;
+    const kept = settled.filter((each) => each >= this.firstCounter);
+    if (answers < kept.length) throw new Violation('a group loses no event', `${answers} answers settled ${kept}`);
+    if (answers > settled.length)
+      throw new Violation('an answer counts once', `${answers} answers settled ${settled.length} events`);
   }
 
   /** The leader has given an event to a member. */

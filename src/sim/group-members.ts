@@ -7,6 +7,7 @@ import type { Cluster } from './cluster.js';
 import { ANSWERS, GROUP } from './group-history.js';
 import type { Process } from './process.js';
 import type { SimulatedHost } from './simulated-host.js';
+import { Violation } from './violation.js';
 
 /** In so many runs there is a group: what it writes changes the history for all others. */
 const SHARE = 0.4;
@@ -23,6 +24,9 @@ const SETTINGS: GroupSettings = {
   maxInFlightPerMember: CREDIT,
 };
 
+/** The events that members hold, by the term of their leader and their counter; `untilMs` is of that leader's clock. */
+type Leases = Map<string, { readonly id: number; readonly untilMs: number; readonly member: GroupMember }>;
+
 /** Members of a consumer group: some answer, some are slow, and some go away. */
 export class GroupMembers {
   private readonly cluster: Cluster;
@@ -31,7 +35,8 @@ export class GroupMembers {
   constructor(cluster: Cluster, random: Random) {
     this.cluster = cluster;
     const count = random() < SHARE ? MEMBERS : 0;
-    this.members = Array.from({ length: count }, () => new GroupMember(cluster, random));
+    const leases: Leases = new Map();
+    this.members = Array.from({ length: count }, () => new GroupMember(cluster, random, leases));
   }
 
   /** Whether the group has got everything. */
@@ -51,12 +56,14 @@ export class GroupMembers {
 class GroupMember {
   private readonly cluster: Cluster;
   private readonly random: Random;
+  private readonly leases: Leases;
   /** What it has joined at; undefined where it is to join. */
   private process: Process | undefined;
   private hasEnded = false;
   private nonce = 0;
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: Cluster, random: Random, leases: Leases) {
+    this.leases = leases;
     this.cluster = cluster;
     this.random = random;
   }
@@ -90,10 +97,14 @@ class GroupMember {
       const seat = await consumers.join(GROUP, {
         address: 'member',
         deliver: (deliveries) => {
-          for (const delivery of deliveries) this.take(host, stream, seat, delivery);
+          for (const delivery of deliveries) {
+            this.hold(delivery, stream.group.term, process.clock.nowMs());
+            this.take(host, stream, seat, delivery);
+          }
           return undefined;
         },
         ended: () => {
+          this.release();
           this.process = undefined;
         },
       });
@@ -105,6 +116,21 @@ class GroupMember {
         throw error;
       });
     }
+  }
+
+  private hold({ id, event }: Delivery, term: number, nowMs: number): void {
+    const key = `event ${event.id.counter} in term ${term}`;
+    if (nowMs < (this.leases.get(key)?.untilMs ?? nowMs))
+      this.cluster.defer(() => {
+        throw new Violation('an event is with one member at a time', `${key} was delivered while a member held it`);
+      });
+    this.leases.set(key, { id, untilMs: nowMs + SETTINGS.ackTimeoutMs, member: this });
+  }
+
+  /** Gives up one delivery, or all. */
+  private release(delivery?: number): void {
+    for (const [key, { id, member }] of this.leases)
+      if (member === this && id === (delivery ?? id)) this.leases.delete(key);
   }
 
   private take(host: SimulatedHost, stream: Stream, seat: Seat, delivery: Delivery): void {
@@ -126,6 +152,7 @@ class GroupMember {
   /** Never rejects: what is not taken comes again. */
   private async answer(seat: Seat, { id, event }: Delivery): Promise<void> {
     const { acknowledgements, calm } = this.cluster;
+    this.release(id);
     const drawn = calm ? 0 : this.random();
     const nothing = { acknowledged: [], refused: [], extended: [] };
     const body = drawn > 0.75 && drawn < 0.9 ? this.answerTo(event.id) : undefined;

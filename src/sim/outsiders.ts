@@ -1,4 +1,4 @@
-import { logIndex, type Random, term } from '../base/index.js';
+import { logIndex, type Random, term, unrestricted } from '../base/index.js';
 import { CallerHandshake, InboundStreams } from '../peer/index.js';
 import type { Message } from '../raft/index.js';
 import type { CallContext } from '../rpc/index.js';
@@ -114,6 +114,7 @@ export class Outsiders {
 
 function callOf(metadata: Readonly<Record<string, string>>, headers: Map<string, string>): CallContext {
   return {
+    caller: unrestricted('an outsider'),
     metadata: (name) => metadata[name],
     signal: new AbortController().signal,
     peer: 'outside:1',

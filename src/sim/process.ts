@@ -104,7 +104,11 @@ export interface ProcessLinks {
   send(letter: Letter): boolean;
   tellClock(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
+  /** Absent: every stream is on every node. */
+  readonly hasLetGo?: ReconcilingLinks['hasLetGo'];
 }
+
+type ReconcilingLinks = Parameters<Replication['reconcile']>[0]['links'];
 
 export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'cacheBytes' | 'hosted'> {
   readonly host: Host;
@@ -114,6 +118,8 @@ export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'c
   readonly random: Random;
   /** What the cluster begins with; undefined: nobody brings the groups in line with it. */
   readonly founding: { readonly clusterId: string; readonly members: readonly Member[] } | undefined;
+  /** As `ReconcilingOptions` has it. */
+  readonly replaceAfterMs?: number | undefined;
   readonly links: ProcessLinks;
   readonly onUnknownGroup: (group: GroupId) => void;
   /** It must stop, or could not begin. Called once. */
@@ -147,6 +153,11 @@ export class Process {
 
   get host(): Host {
     return this.options.host;
+  }
+
+  /** Its part in all groups; undefined before {@link takePart}. */
+  get part(): Replication | undefined {
+    return this.replication;
   }
 
   get groups(): Replication['groups'] | undefined {
@@ -183,9 +194,12 @@ export class Process {
   }
 
   start(): void {
-    const { founding } = this.options;
+    const { founding, replaceAfterMs, links } = this.options;
     this.replication?.start();
-    if (founding !== undefined) this.replication?.reconcile({ founding, links: this, logger: SILENT });
+    if (founding === undefined) return;
+    const asked = links.hasLetGo === undefined ? {} : { hasLetGo: links.hasLetGo };
+    const heard = { isLinkedWith: (seat: Seat) => this.isLinkedWith(seat), callers: () => this.callers() };
+    this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...asked }, logger: SILENT });
   }
 
   // What others say

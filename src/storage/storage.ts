@@ -8,7 +8,17 @@ import {
   LIMITS,
   messageOf,
 } from '../base/index.js';
-import type { Clock, GroupFolder, MachineKinds, NewGroup, PersistRequest, RecordSource } from '../group/index.js';
+import {
+  type Clock,
+  type GroupFolder,
+  type GroupRestoring,
+  type MachineKinds,
+  type NewGroup,
+  type PersistRequest,
+  type RecordSource,
+  Semaphore,
+  type UnfinishedGroup,
+} from '../group/index.js';
 import type { StreamLog, StreamStorage } from '../stream/index.js';
 import type { NodeDirectory } from './directory/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
@@ -21,6 +31,7 @@ import {
   mergeByGroup,
   openGroup,
   Scrubber,
+  unfinishedPathOf,
   WriteQueue,
 } from './log/index.js';
 import { NamespaceIndexer } from './namespace-index/index.js';
@@ -66,13 +77,15 @@ export async function openStorage(options: StorageOptions): Promise<LevelStorage
 }
 
 /** {@link Storage} in files and databases, one database a segment. */
-export class LevelStorage implements StreamStorage, GroupFolder {
+export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring {
   private readonly directory: StorageOptions['directory'];
   private readonly settings: DatabaseSettings;
+  private readonly isDiskOk: () => boolean;
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
   private readonly indexer: NamespaceIndexer;
   private readonly queue = new WriteQueue();
+  private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
   private readonly healing: Healing;
   private readonly scrubber: Scrubber;
   private writing: Promise<void> | undefined;
@@ -93,12 +106,13 @@ export class LevelStorage implements StreamStorage, GroupFolder {
     disk = nodeDisk,
     segmentBytes = defaultSegmentBytes(),
     indexing = true,
-    isDiskOk,
+    isDiskOk = () => true,
     observer = UNOBSERVED,
     onFailure,
   }: StorageOptions) {
     const fail = (error: unknown): void => this.fail(error);
     this.directory = directory;
+    this.isDiskOk = isDiskOk;
     this.onFailure = onFailure;
     this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
     this.healing = { source: undefined, observer };
@@ -118,16 +132,20 @@ export class LevelStorage implements StreamStorage, GroupFolder {
 
   /** @internal */
   async openGroups(): Promise<void> {
-    for (const id of await findGroups(this.settings.disk, this.directory.groupsPath)) {
-      const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settings);
-      this.stores.set(id, store);
-      if (this.directory.identity.clusterId !== undefined || store.untouched) continue;
-      throw new FlotillaError(
-        'FOREIGN_NODE',
-        `${this.pathOf(id)} holds records and ${this.directory.path} belongs to no cluster: its identity file ` +
-          'was replaced; put the right one back',
-      );
-    }
+    const groups = await findGroups(this.settings.disk, this.directory.groupsPath);
+    const opened = await Promise.allSettled(groups.map((id) => this.opening.run(() => this.open(id))));
+    for (const outcome of opened) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  private async open(id: GroupId): Promise<void> {
+    const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settings);
+    this.stores.set(id, store);
+    if (this.directory.identity.clusterId !== undefined || store.untouched) return;
+    throw new FlotillaError(
+      'FOREIGN_NODE',
+      `${this.pathOf(id)} holds records and ${this.directory.path} belongs to no cluster: its identity file ` +
+        'was replaced; put the right one back',
+    );
   }
 
   /** Begins to fetch what is damaged from `source`, and to verify all that is sealed in the background. */
@@ -157,12 +175,12 @@ export class LevelStorage implements StreamStorage, GroupFolder {
 
   /** See `GroupFolder`. What an interrupted formation left, and was never written to, is replaced. */
   createGroup(created: NewGroup): Promise<StreamLog> {
-    if (this.failure !== undefined) return Promise.reject(this.failure);
-    if (this.closed) return Promise.reject(closedStorage());
-    return this.untilDone(this.create(created));
+    return this.untilDone(this.opening.run(() => this.create(created)));
   }
 
   private async create(created: NewGroup): Promise<StreamLog> {
+    if (this.failure !== undefined) throw this.failure;
+    if (this.closed) throw closedStorage();
     const path = this.pathOf(created.group);
     const present = this.stores.get(created.group);
     if (present !== undefined) {
@@ -179,6 +197,47 @@ export class LevelStorage implements StreamStorage, GroupFolder {
     const store = await openGroup(path, created.group, { bootCounter }, this.settings);
     this.stores.set(created.group, store);
     return store;
+  }
+
+  /**
+   * See `GroupRestoring`. It is made in a storage of its own, so that a write which fails there does not stop this one,
+   * and gets its place here when all is in it.
+   */
+  async restoreGroup(created: NewGroup): Promise<UnfinishedGroup> {
+    const { group } = created;
+    const { disk, clock, machines, segmentBytes } = this.settings;
+    const path = this.pathOf(group);
+    const groupsPath = unfinishedPathOf(path);
+    await disk.remove(groupsPath);
+    await disk.makeDirectory(groupsPath);
+    const { path: nodePath, identity } = this.directory;
+    const directory = { path: nodePath, groupsPath, identity };
+    const own = await openStorage({ directory, clock, machines, disk, segmentBytes, indexing: false });
+    const abandon = async (): Promise<void> => {
+      await own.close();
+      await removeDirectories(disk, groupsPath);
+    };
+    await own.create(created).catch((error: unknown) => abandon().then(() => Promise.reject(error)));
+    const finish = async (): Promise<void> => {
+      const { log } = own.storeOf(group);
+      own.group(group).noteCommitted(log.tail.index);
+      await own.close();
+      await disk.rename(own.pathOf(group), path);
+      await disk.syncDirectory(this.directory.groupsPath);
+      await disk.remove(groupsPath);
+      this.stores.set(group, await openGroup(path, group, this.directory.identity, this.settings));
+    };
+    return {
+      persist: async (write) => {
+        if (!this.isDiskOk()) throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
+        await own.persist([{ group, ...write }]);
+      },
+      finish: async () => {
+        if (this.closed) throw closedStorage();
+        await this.untilDone(finish());
+      },
+      abandon,
+    };
   }
 
   /** See `GroupFolder`. Readers of it are told that the storage is closed. */

@@ -3,8 +3,8 @@ import { type Deadline, IndexWaiters } from '../group/index.js';
 import type { StreamOptions } from './stream-group.js';
 
 /**
- * Tails wait here for what is committed next. Once this node has known no leader for an election time-out, or had no
- * way to the one that it knows, they are told so: the others may go on without it, and only the reader can go there.
+ * Tails wait here for what is committed next. Once this node has been out of touch with a leader for longer than an
+ * election takes, they are told so: the others may go on without it, and only the reader can go there.
  */
 export class Arrivals {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'electionTimeoutMs'>;
@@ -34,7 +34,7 @@ export class Arrivals {
     const isKnown = group.isInTouch;
     if (isKnown === (this.leadership === 'known')) return;
     this.leadership = isKnown ? 'known' : 'missed';
-    this.deadline.set(isKnown ? Number.POSITIVE_INFINITY : clock.nowMs() + electionTimeoutMs);
+    this.deadline.set(isKnown ? Number.POSITIVE_INFINITY : clock.nowMs() + electionTimeoutMs / 4);
   }
 
   stop(): void {

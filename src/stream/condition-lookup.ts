@@ -1,11 +1,20 @@
-import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../base/index.js';
+import {
+  type ActorId,
+  advanced,
+  type Counter,
+  counter,
+  FlotillaError,
+  LIMITS,
+  type LogIndex,
+  logIndex,
+  type Work,
+} from '../base/index.js';
 import { type AppendCondition, type EventId, formatEventId } from '../event/index.js';
-import type { Clock } from '../group/index.js';
 import { type Guard, later, type NewestEvent, RecentEvents } from '../machine/stream/index.js';
 import { type BodyReader, batchesOf, type LogRecord, lastEventsOf, openStoredBatch } from '../wire/index.js';
 import { GlobReads } from './glob-reads.js';
 import type { LogMatches, NamedEvent, StreamLog } from './ports.js';
-import { inTurns, ReadTurns } from './read-turns.js';
+import { inTurns, type ReadTurns } from './read-turns.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
 
 /** Where no conditions were met for so many records, those who append do without the trouble. */
@@ -14,7 +23,7 @@ const UNUSED_RECORDS = 65_536;
 export interface ConditionLookupOptions {
   readonly group: StreamGroup;
   readonly stored: Pick<StreamLog, 'indexedThrough' | 'newest' | 'search'>;
-  readonly clock: Pick<Clock, 'nowMs' | 'soon'>;
+  readonly turns: ReadTurns;
 }
 
 /**
@@ -34,7 +43,7 @@ export class ConditionLookup {
 
   constructor(options: ConditionLookupOptions) {
     this.options = options;
-    this.turns = new ReadTurns(options.clock);
+    this.turns = options.turns;
   }
 
   /** Whether there was one lately: those who append without any have to say what they append then. */
@@ -42,8 +51,11 @@ export class ConditionLookup {
     return this.options.group.state.appliedIndex < this.lookedAt + UNUSED_RECORDS;
   }
 
-  /** What the leader's decision about an append builds on. Another node passes the append on, and looks at nothing. */
-  async look(conditions: readonly AppendCondition[]): Promise<Guard> {
+  /**
+   * What the leader's decision about an append builds on; `before`: what was found the last time. Another node passes
+   * the append on, and looks at nothing.
+   */
+  async look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
     const { appliedIndex } = state;
@@ -54,20 +66,27 @@ export class ConditionLookup {
       });
       await this.reading;
     }
+    let refusal = await this.refusalOf(conditions);
+    if (refusal !== undefined) {
+      // Others may have replaced this leader, and have acknowledged what it lacks.
+      await this.options.group.confirmReadIndex();
+      if (this.options.group.role !== 'leader') return { conditions, through: logIndex(0) };
+      refusal = await this.refusalOf(conditions);
+    }
     const { begin, end: through } = this;
-    const refusal = this.refusalOf(conditions);
     if (refusal !== undefined) return { conditions, through, refusal };
-    let brokenBy = this.recent.breaking(conditions);
+    const seen = before?.through ?? logIndex(0);
+    let brokenBy = (await inTurns(this.turns, this.recent.breaking(conditions, seen))) ?? before?.brokenBy;
     // What the indexes hold is older.
-    if (brokenBy === undefined && begin > 0)
+    if (brokenBy === undefined && begin > seen)
       for (const condition of conditions) brokenBy = later(brokenBy, await this.newestSealed(condition, begin));
     return { conditions, through, brokenBy };
   }
 
-  private refusalOf(conditions: readonly AppendCondition[]): FlotillaError | undefined {
+  private async refusalOf(conditions: readonly AppendCondition[]): Promise<FlotillaError | undefined> {
     const { group } = this.options;
     const { firstCounter } = firstOf(group);
-    // All that was ever acknowledged stands in a leader's log, also where it has not taken effect here.
+    // All that was ever acknowledged stands in the log of a leader that is still one, also where it has no effect yet.
     const { nextCounter } = group.tail;
     for (const [at, { terms }] of conditions.entries()) {
       const { after } = terms;
@@ -77,8 +96,21 @@ export class ConditionLookup {
         return new FlotillaError('POSITION_REMOVED', `${which} was removed, and so may be what came behind it`);
       if (after.counter >= nextCounter)
         return new FlotillaError('POSITION_MISMATCH', `${which} lies past the end of the stream`);
+      const actor = after.counter < firstCounter ? undefined : await this.actorOf(after.counter);
+      if (actor !== undefined && actor !== after.actor)
+        return new FlotillaError('POSITION_MISMATCH', `${which} is none of this stream; is it of another one?`);
     }
     return undefined;
+  }
+
+  /** Undefined where the event has not taken effect. */
+  private async actorOf(sought: Counter): Promise<ActorId | undefined> {
+    const { group } = this.options;
+    const index = await group.indexOfCounter(sought);
+    if (index === undefined || index > group.state.appliedIndex) return undefined;
+    const [record] = await group.read(index, index, 1);
+    const batches = record === undefined ? [] : batchesOf(record);
+    return batches.find(({ header }) => sought < header.baseCounter + header.count)?.header.actor;
   }
 
   /** Takes in what has taken effect since, some of it. */
@@ -121,7 +153,7 @@ export class ConditionLookup {
     const { group, stored } = this.options;
     // What retention took is not there any more, though its segment may be.
     const afterCounter = Math.max(condition.afterCounter, firstOf(group).firstCounter - 1);
-    let newest = await stored.newest(condition.namespaces, afterCounter, begin);
+    let newest = await stored.newest(condition.namespaces, afterCounter, begin, this.turns);
     // The indexes know nothing of types.
     if (newest !== undefined && condition.types.length > 0) newest = await this.newestTyped(condition, afterCounter);
     return newest && { namespace: newest.namespace, ...newest.id, index: begin };
@@ -147,14 +179,15 @@ export class ConditionLookup {
 /** Of each batch the last event of each namespace and type that a condition names. */
 function* lastOf(found: LogMatches, { namespaces, types }: AppendCondition): Work<NamedEvent[]> {
   const events: NamedEvent[] = [];
-  const take = (body: BodyReader, idOf: (position: number) => EventId): void => {
-    for (const { namespace, type, position } of lastEventsOf(body))
+  const take = function* (body: BodyReader, idOf: (position: number) => EventId): Work<void> {
+    for (const { namespace, type, position } of lastEventsOf(body)) {
       if (types.includes(type) && namespaces.matches(namespace)) events.push({ namespace, id: idOf(position) });
+      yield;
+    }
   };
   if (found.kind === 'events') {
     for (const pack of found.gathered) {
-      take(pack.body, (position) => pack.idOf(position));
-      yield;
+      yield* take(pack.body, (position) => pack.idOf(position));
     }
     return events;
   }
@@ -162,8 +195,7 @@ function* lastOf(found: LogMatches, { namespaces, types }: AppendCondition): Wor
     if (record.kind !== 'events') continue;
     for (const batch of batchesOf(record)) {
       const { baseCounter, actor } = batch.header;
-      take(openStoredBatch(batch), (position) => ({ counter: counter(baseCounter + position), actor }));
-      yield;
+      yield* take(openStoredBatch(batch), (position) => ({ counter: counter(baseCounter + position), actor }));
     }
   }
   return events;

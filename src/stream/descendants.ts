@@ -1,5 +1,5 @@
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
-import type { EventId } from '../event/index.js';
+import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, Descent } from './descent.js';
 import type { CommittedLog, Lineage, StreamLog, Turns } from './ports.js';
@@ -13,6 +13,8 @@ export interface Ancestor {
   readonly index: LogIndex;
   /** 1: only what it caused itself. */
   readonly maxDepth: number;
+  /** Events of other namespaces are left out, with all that they caused. */
+  readonly within?: NamespaceFilter | undefined;
 }
 
 /** The committed records of a stream, and what is known of their parents. */
@@ -28,14 +30,14 @@ export interface TracedLog {
  * POSITION_REMOVED where the log's begin overtakes it.
  */
 export async function* descendantsOf(
-  { id, index, maxDepth }: Ancestor,
+  { id, index, maxDepth, within }: Ancestor,
   through: LogIndex,
   log: TracedLog,
   turns: Turns,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { stored, recent } = log;
   recent.forget(stored.indexedThrough(through));
-  const descent = new Descent(id, maxDepth);
+  const descent = new Descent(id, maxDepth, within);
   for (let next = index; next <= through; ) {
     const known = await stored.addChildren(descent, next, through);
     const last = known ?? (await addRead(descent, next, through, log, turns));

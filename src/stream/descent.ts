@@ -1,5 +1,5 @@
 import { firstWhere } from '../base/index.js';
-import type { EventId } from '../event/index.js';
+import type { EventId, NamespaceFilter } from '../event/index.js';
 import type { CausedEvent, Lineage } from './ports.js';
 
 /** An event that another one caused, directly or not. */
@@ -21,6 +21,7 @@ export class Descent implements Lineage {
   begin: number;
   end = Number.POSITIVE_INFINITY;
   private readonly maxDepth: number;
+  private readonly within: NamespaceFilter | undefined;
   private readonly known = new Map<number, { readonly actor: number; readonly depth: number }>();
   /** Counters of those whose children are sought, ascending. */
   private parents: number[];
@@ -28,7 +29,8 @@ export class Descent implements Lineage {
   private textLength = 0;
 
   /** Nothing below `maxDepth` is sought; 1: only what the event caused itself. */
-  constructor(root: EventId, maxDepth: number) {
+  constructor(root: EventId, maxDepth: number, within?: NamespaceFilter) {
+    this.within = within;
     this.begin = root.counter + 1;
     this.maxDepth = maxDepth;
     this.known.set(root.counter, { actor: root.actor, depth: 0 });
@@ -54,6 +56,7 @@ export class Descent implements Lineage {
 
   add(event: CausedEvent): void {
     const { id, parentId, namespace, type = '' } = event;
+    if (this.within?.matches(namespace) === false) return;
     const depth = (this.known.get(parentId.counter)?.depth ?? 0) + 1;
     this.found.push({ ...event, depth });
     this.known.set(id.counter, { actor: id.actor, depth });

@@ -1,10 +1,18 @@
 import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../base/index.js';
-import { compileGlob, type EventId, excerpt, type Glob } from '../event/index.js';
-import type { Clock } from '../group/index.js';
+import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../event/index.js';
 import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../machine/stream/index.js';
 import { JsonSchema, SchemaError } from '../schema/index.js';
-import { type BodyReader, decodePayload, isJsonType, openingBody, type PackedBody, packBody } from '../wire/index.js';
-import { inTurns, ReadTurns } from './read-turns.js';
+import {
+  type BodyReader,
+  decodePayload,
+  isJsonType,
+  isNameless,
+  openingBody,
+  type PackedBody,
+  packBody,
+} from '../wire/index.js';
+import { BatchLine } from './batch-line.js';
+import { inTurns, type ReadTurns } from './read-turns.js';
 import type { StreamGroup } from './stream-group.js';
 import { shortReason, systemCopy } from './system-copy.js';
 
@@ -21,13 +29,13 @@ export interface CheckedBatch extends BatchCheck {
 
 export interface EventChecksOptions {
   readonly group: StreamGroup;
-  readonly clock: Pick<Clock, 'nowMs' | 'soon'>;
+  readonly turns: ReadTurns;
 }
 
 /**
- * Holds the events of batches against the schemas of their stream, on its leader: so the verdict is one, and rests on
- * the settings that stand before the batch in the log. Batches are looked at one after the other and keep their order;
- * all of it takes a part of each turn of the event loop.
+ * Holds the events of batches against what their stream asks of them, on its leader: so the verdict is one, and rests
+ * on the settings that stand before the batch in the log. Batches are looked at one after the other and keep their
+ * order; all of it takes a part of each turn of the event loop.
  */
 export class EventChecks {
   private readonly group: StreamGroup;
@@ -35,35 +43,22 @@ export class EventChecks {
   /** What {@link compiled} was made of. */
   private validation: Validation | undefined;
   private compiled: readonly CompiledSchema[] = [];
-  private last: Promise<unknown> = Promise.resolve();
-  private waiting = 0;
-  private waitingBytes = 0;
+  private readonly line = new BatchLine();
 
-  constructor({ group, clock }: EventChecksOptions) {
+  constructor({ group, turns }: EventChecksOptions) {
     this.group = group;
-    this.turns = new ReadTurns(clock);
+    this.turns = turns;
   }
 
   /** Whether a batch has to be looked at, or has to wait for those before it. */
-  get areNeeded(): boolean {
-    return this.waiting > 0 || (this.group.role === 'leader' && this.group.state.machine.validation !== undefined);
+  areNeededFor({ body }: PackedBody): boolean {
+    const { role, state } = this.group;
+    return !this.line.isEmpty || (role === 'leader' && state.machine.validation !== undefined) || isNameless(body);
   }
 
-  /** Rejects with TOO_MANY_REQUESTS. */
-  async check(body: PackedBody): Promise<CheckedBatch> {
-    const { byteLength } = body.body;
-    if (this.waiting > 0 && this.waitingBytes + byteLength > LIMITS.uncheckedBytes)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits to be checked; nothing was proposed: try again');
-    this.waiting++;
-    this.waitingBytes += byteLength;
-    const checked = this.last.then(() => this.checkNext(body));
-    this.last = checked.catch(() => undefined);
-    try {
-      return await checked;
-    } finally {
-      this.waiting--;
-      this.waitingBytes -= byteLength;
-    }
+  /** `isStored`: else none of its events is kept as a dead letter. Rejects with TOO_MANY_REQUESTS. */
+  async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
+    return await this.line.run(body.body.byteLength, () => this.checkNext(body, isStored));
   }
 
   /** Throws INVALID_ARGUMENT where one of the schemas is none, or asks for what has no bound. */
@@ -71,19 +66,24 @@ export class EventChecks {
     await inTurns(this.turns, compilingNew(schemas, field));
   }
 
-  private async checkNext(body: PackedBody): Promise<CheckedBatch> {
+  private async checkNext(body: PackedBody, isStored: boolean): Promise<CheckedBatch> {
+    if (this.group.role !== 'leader') return { validation: ELSEWHERE, body };
     const { validation } = this.group.state.machine;
-    if (validation === undefined) return { validation, body };
     if (validation !== this.validation) {
-      this.compiled = await inTurns(this.turns, compiling(validation, this.compiled));
+      this.compiled = await inTurns(this.turns, compiling(validation?.schemas ?? [], this.compiled));
       this.validation = validation;
     }
-    if (this.compiled.length === 0) return { validation, body };
-    return { validation, ...(await inTurns(this.turns, checking(body, this.compiled, validation.deadLetters))) };
+    if (this.compiled.length === 0 && !isNameless(body.body)) return { validation, body };
+    const keepsDeadLetters = isStored && validation?.deadLetters === true;
+    return { validation, ...(await inTurns(this.turns, checking(body, this.compiled, keepsDeadLetters))) };
   }
 }
 
+/** Never in force: a node that comes to lead the stream only now has to look at the batch again. */
+const ELSEWHERE: Validation = { schemas: [], deadLetters: false };
+
 function* compilingNew(schemas: readonly EventSchema[], field: string): Work<void> {
+  if (schemas.length > 0) yield* JsonSchema.loading();
   for (const [position, { schema }] of schemas.entries()) {
     yield;
     if (schema === '') continue;
@@ -97,8 +97,9 @@ function* compilingNew(schemas: readonly EventSchema[], field: string): Work<voi
 }
 
 /** Once for each change of the settings; what was there before is not compiled again. */
-function* compiling({ schemas }: Validation, known: readonly CompiledSchema[]): Work<CompiledSchema[]> {
+function* compiling(schemas: readonly EventSchema[], known: readonly CompiledSchema[]): Work<CompiledSchema[]> {
   const compiled: CompiledSchema[] = [];
+  if (schemas.length > 0) yield* JsonSchema.loading();
   for (const { glob, schema: text } of schemas) {
     yield;
     const schema = known.find((each) => each.text === text)?.schema ?? compiledStored(glob, text);
@@ -123,12 +124,14 @@ const DEAD_LETTERS = '/$dead';
 /** A batch's body has no ids: its events get theirs when it is appended. */
 const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 
-/** An event that is not what a schema asks for. */
+/** An event that is not what a schema asks for, or has no namespace. */
 interface Broken {
   readonly position: number;
   /** Such as `data at "/total" must be >= 0, says the schema of "/orders/**"`. */
   readonly reason: string;
 }
+
+const NAMELESS = `namespace: ${namespaceProblem('')}`;
 
 function* checking(
   sent: PackedBody,
@@ -151,39 +154,39 @@ function* checking(
   if (keepsDeadLetters && !areTooMany) return { body: withDeadLetters(reader, broken), sent };
   const why = areTooMany ? `, and more than ${LIMITS.deadLettersPerBatch} of a batch are not kept as dead letters` : '';
   const message = `events[${first.position}].${first.reason}${why}; nothing was appended`;
-  return { body: sent, refusal: new FlotillaError('SCHEMA_VIOLATION', message) };
+  const code = first.reason === NAMELESS ? 'INVALID_ARGUMENT' : 'SCHEMA_VIOLATION';
+  return { body: sent, refusal: new FlotillaError(code, message) };
 }
 
-/** The events that break a schema, and undefined wherever others may have their turn. */
+/** The events that can't be taken as they are, and undefined wherever others may have their turn. */
 function* breaking(body: BodyReader, schemas: readonly CompiledSchema[]): Generator<Broken | undefined, void, void> {
-  const ofNamespaces: CompiledSchema[][] = [];
+  /** Undefined for the empty one. */
+  const ofNamespaces: (CompiledSchema[] | undefined)[] = [];
   for (const namespace of body.namespaces) {
-    ofNamespaces.push(schemas.filter(({ glob }) => glob.matches(namespace)));
+    ofNamespaces.push(namespace === '' ? undefined : schemas.filter(({ glob }) => glob.matches(namespace)));
     yield;
   }
-  if (ofNamespaces.every(({ length }) => length === 0)) return;
+  if (ofNamespaces.every((asked) => asked?.length === 0)) return;
   for (let position = 0; position < body.count; position++) {
-    const [first, ...others] = ofNamespaces[body.namespaceIndexOf(position)] ?? [];
-    if (first === undefined) continue;
-    const reason = reasonAgainst(body, position, [first, ...others]);
+    const asked = ofNamespaces[body.namespaceIndexOf(position)];
+    if (asked?.length === 0) continue;
+    const reason = asked === undefined ? NAMELESS : reasonAgainst(body, position, asked);
     yield reason === undefined ? undefined : { position, reason };
   }
 }
 
-function reasonAgainst(
-  body: BodyReader,
-  position: number,
-  schemas: readonly [CompiledSchema, ...CompiledSchema[]],
-): string | undefined {
-  const said = (why: string, { glob }: CompiledSchema): string =>
-    `data ${why}, says the schema of ${excerpt(glob.pattern)}`;
+function reasonAgainst(body: BodyReader, position: number, schemas: readonly CompiledSchema[]): string | undefined {
   const value = jsonOf(body, position);
-  if ('problem' in value) return said(value.problem, schemas[0]);
-  for (const each of schemas) {
-    const violation = each.schema.violation(value.json);
-    if (violation !== undefined) return said(`at ${excerpt(violation.pointer)} ${violation.reason}`, each);
+  for (const { glob, schema } of schemas) {
+    const why = 'problem' in value ? value.problem : violationOf(schema, value.json);
+    if (why !== undefined) return `data ${why}, says the schema of ${excerpt(glob.pattern)}`;
   }
   return undefined;
+}
+
+function violationOf(schema: JsonSchema, json: unknown): string | undefined {
+  const violation = schema.violation(json);
+  return violation && `at ${excerpt(violation.pointer)} ${violation.reason}`;
 }
 
 /** The same batch: each event at its place, and those that are broken as dead letters. */

@@ -1,10 +1,13 @@
 export { unknownGroup } from './consumers/consumers.js';
 export type { Delivery, MemberPort, Refusal, Seat, Settlement } from './consumers/member.js';
 export { type ParkedEvent, parkedEventOf } from './consumers/parked.js';
+export type { PullTerms } from './consumers/pulling-member.js';
 export type { RunnerFigures } from './consumers/runner.js';
+export { selected } from './consumers/selected.js';
 export type { Ancestor } from './descendants.js';
 export type { Descendant } from './descent.js';
 export type { GlobReads } from './glob-reads.js';
+export type { Heard, Listener, NonDurableBatch } from './listeners.js';
 export { listNamespaces } from './namespace-list.js';
 export * from './ports.js';
 export { inTurns, ReadTurns } from './read-turns.js';

@@ -2,7 +2,8 @@ import type { ActorId, GroupId, LogIndex } from '../base/index.js';
 import type { AppendCondition, EventId, NamespaceFilter, ProducerStamp } from '../event/index.js';
 import type { GroupLog, GroupsEvents, GroupsTransport, Storage } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
-import type { GatheredEvents, LogRecord, PackedBody } from '../wire/index.js';
+import type { Webhook, WebhookAttempt } from '../machine/stream/index.js';
+import type { EventJson, GatheredEvents, LogRecord, PackedBody } from '../wire/index.js';
 
 /** Committed records of a log, as a node has them. */
 export interface CommittedLog {
@@ -26,7 +27,12 @@ export interface StreamLog extends GroupLog {
    * The newest event behind a counter that has one of some namespaces, in the parts of the log that begin up to
    * `through`: at most what {@link indexedThrough} has said.
    */
-  newest(namespaces: NamespaceFilter, afterCounter: number, through: LogIndex): Promise<NamedEvent | undefined>;
+  newest(
+    namespaces: NamespaceFilter,
+    afterCounter: number,
+    through: LogIndex,
+    turns?: Turns,
+  ): Promise<NamedEvent | undefined>;
   /**
    * Adds what the events of a lineage caused in the part of the log that holds record `from`, and returns the last
    * record of that part, at most `through`; undefined where it isn't known without reading the records there.
@@ -130,6 +136,8 @@ export interface SubmittedBatch extends BatchTerms {
   readonly body: PackedBody;
   /** The node that took it in; absent: this one. */
   readonly takenInBy?: ActorId | undefined;
+  /** It is the stream's own, such as the copy of a parked event: no producer has to be allowed to append it. */
+  readonly isOwn?: boolean;
 }
 
 /** Batches to the leaders on other nodes. */
@@ -161,3 +169,23 @@ export interface Turns {
 
 /** For work that has the process to itself: all the time there is. */
 export const UNDIVIDED: Turns = { isDue: false, next: () => Promise.resolve() };
+
+/** What a target has answered to an event that a webhook sent. */
+export interface WebhookAnswer extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
+  /** It asks for nothing more before so long. */
+  readonly retryAfterMs?: number | undefined;
+}
+
+/** An event for the target of a webhook. */
+export interface WebhookRequest {
+  readonly webhook: Webhook;
+  readonly event: EventJson;
+  /** Names the stream: no other one has it. */
+  readonly source: string;
+}
+
+/** Sends the requests of webhooks. */
+export interface WebhookTransport {
+  /** Never rejects. An aborted `signal` ends it. */
+  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer>;
+}

@@ -90,8 +90,9 @@ export class Retention {
     if (!group.leadsWithCertainty) return;
     const { appliedIndex, nextCounter, settings } = this.state;
     if (settings === undefined) {
-      if (initialSettings !== undefined)
-        await group.execute(settingsCommand(group.self, { changes: initialSettings, onlyFirst: true }));
+      if (initialSettings === undefined) return;
+      const { validation, ...changes } = initialSettings;
+      await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
       return;
     }
     const applied = { index: appliedIndex, nextCounter };

@@ -2,13 +2,16 @@ import { createHash } from 'node:crypto';
 import { FlotillaError, type GroupId, groupId, logIndex, type Random } from '../base/index.js';
 import type { Clock, Deadlines, Group, MachineOptions } from '../group/index.js';
 import {
+  type InitialSettings,
   type LogBegin,
   STREAM_KIND,
   type StreamCommand,
   type StreamMachine,
-  type StreamSettings,
 } from '../machine/stream/index.js';
-import type { BatchTransport, StreamLog } from './ports.js';
+import type { GroupMemory } from './consumers/group-memory.js';
+import type { BatchTransport, StreamLog, WebhookTransport } from './ports.js';
+import type { ReadTurns } from './read-turns.js';
+import type { UnheardBatches } from './unheard-batches.js';
 
 /** The group of the stream `default`. Group 0 is kept for the cluster's own state. */
 export const DEFAULT_GROUP = groupId(1);
@@ -24,6 +27,14 @@ export interface StreamObserver {
   retentionFailed(error: FlotillaError): void;
 }
 
+/** What all streams of a node may take together. */
+export interface StreamsBudget {
+  /** Of the event loop: for groups, conditions and schemas, which take time by what they are held against. */
+  readonly turns: ReadTurns;
+  readonly groupMemory: GroupMemory;
+  readonly unheard: UnheardBatches;
+}
+
 export interface StreamOptions {
   /** It was made with {@link streamOn}, and has not begun. */
   readonly group: StreamGroup;
@@ -32,8 +43,11 @@ export interface StreamOptions {
   readonly deadlines: Deadlines;
   readonly random: Random;
   readonly electionTimeoutMs: number;
+  readonly budget: StreamsBudget;
+  /** Absent: this node sends nothing for webhooks. */
+  readonly webhooks?: WebhookTransport;
   /** The first leader gives them to a stream that has none yet; absent: it gets none. */
-  readonly initialSettings?: StreamSettings;
+  readonly initialSettings?: InitialSettings;
   /** How often a leader looks for what is to be given up; default: `LIMITS.retentionCheckMs`. */
   readonly retentionCheckMs?: number;
   readonly streamObserver?: StreamObserver;
@@ -47,8 +61,10 @@ export function streamOn(group: GroupId, transport: BatchTransport): MachineOpti
     forward: async (leader, command) => {
       // The progress of a consumer group is its leader's: what another knows of it is another's.
       if (command.kind === 'events' && command.progress === undefined) {
-        const { body, stamp, guard } = command;
-        return await transport.forward(leader, group, { body, stamp, conditions: guard?.conditions ?? [] });
+        const { body, check, stamp, guard } = command;
+        // What was found here does not count there: the leader gets what was sent.
+        const batch = { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };
+        return await transport.forward(leader, group, batch);
       }
       throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream; nothing was proposed: ask the leader');
     },

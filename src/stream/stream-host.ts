@@ -1,9 +1,12 @@
 import { type ActorId, FlotillaError, type GroupId, type Random } from '../base/index.js';
 import type { Clock, GroupHost, OwnOptions } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
+import { GroupMemory } from './consumers/group-memory.js';
 import type { BatchTransport, StreamStorage, SubmittedBatch } from './ports.js';
+import { ReadTurns } from './read-turns.js';
 import { Stream } from './stream.js';
-import { type StreamOptions, streamOn } from './stream-group.js';
+import { type StreamOptions, type StreamsBudget, streamOn } from './stream-group.js';
+import { UnheardBatches } from './unheard-batches.js';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;
@@ -17,15 +20,21 @@ export interface StreamHostOptions {
 /** What differs from stream to stream. */
 export interface HostedStream
   extends OwnOptions,
-    Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs'> {}
+    Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs' | 'webhooks'> {}
 
 /** The streams that a node takes part in. */
 export class StreamHost {
   private readonly options: StreamHostOptions;
+  private readonly budget: StreamsBudget;
   private readonly streams = new Map<GroupId, Stream>();
 
   constructor(options: StreamHostOptions) {
     this.options = options;
+    this.budget = {
+      turns: new ReadTurns(options.clock),
+      groupMemory: new GroupMemory(),
+      unheard: new UnheardBatches(),
+    };
   }
 
   /** Adds a stream with a group that is in the storage. */
@@ -33,7 +42,7 @@ export class StreamHost {
     const { groups, storage, transport } = this.options;
     const group = groups.add(hosted, streamOn(hosted.group, transport));
     const { deadlines, electionTimeoutMs } = groups;
-    const shared = { ...this.options, deadlines, electionTimeoutMs };
+    const shared = { ...this.options, budget: this.budget, deadlines, electionTimeoutMs };
     const stream = new Stream({ ...shared, ...hosted, group, stored: storage.group(group.id) });
     this.streams.set(group.id, stream);
     return stream;

@@ -1,5 +1,12 @@
-import { type ActorId, FlotillaError, type LogIndex } from '../base/index.js';
-import { DEAD_LETTERS_FLAG, type Event, type LastEvent, type NamespaceFilter, NO_PRODUCER } from '../event/index.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
+import {
+  DEAD_LETTERS_FLAG,
+  type Event,
+  type LastEvent,
+  type NamespaceFilter,
+  type NewEvent,
+  NO_PRODUCER,
+} from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
@@ -7,6 +14,7 @@ import {
   type CounterRange,
   checkSettingsChanges,
   checkValidationChanges,
+  type Guard,
   type LogBegin,
   NO_EVENTS,
   OutdatedCheck,
@@ -18,15 +26,17 @@ import {
   settingsCommand,
   type ValidationChanges,
 } from '../machine/stream/index.js';
-import { batchesOf, lastEventsOf, openBody, openStoredBatch, type PackedBody } from '../wire/index.js';
+import { batchesOf, lastEventsOf, openBody, openStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Arrivals } from './arrivals.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked-copies.js';
+import { Webhooks } from './consumers/webhooks.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
 import type { Descendant } from './descent.js';
 import { deadLettersIn, EventChecks } from './event-checks.js';
 import { GlobReads } from './glob-reads.js';
+import { Listeners, type NonDurableBatch } from './listeners.js';
 import { LogPositions } from './log-positions.js';
 import { LogTimeKeeper } from './log-time-keeper.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
@@ -64,21 +74,28 @@ export class Stream {
   private readonly recentParents = new RecentParents();
   /** Its consumer groups. */
   readonly consumers: Consumers;
+  readonly webhooks: Pick<Webhooks, 'try'>;
+  /** Those who listen here for what is not stored. */
+  readonly listeners: Pick<Listeners, 'with' | 'hand'>;
   /** The reads by its channels here. */
   readonly subscribers: Pick<Subscribers, 'run'>;
 
   constructor(options: StreamOptions) {
-    const { group, clock, streamObserver } = options;
+    const { group, stored, clock, budget, streamObserver } = options;
+    const { turns } = budget;
     this.group = group;
     this.options = options;
     const positions = new LogPositions(clock.nowMs(), this.state.appliedIndex);
     this.positions = positions;
-    this.conditions = new ConditionLookup(options);
-    this.checks = new EventChecks(options);
+    this.conditions = new ConditionLookup({ group, stored, turns });
+    this.checks = new EventChecks({ group, turns });
     const consumers = new Consumers(options, (progress, batch) => this.settle(progress, batch));
     this.consumers = consumers;
+    const webhooks = new Webhooks(options, consumers);
+    this.webhooks = webhooks;
     const subscribers = new Subscribers(group);
     this.subscribers = subscribers;
+    this.listeners = new Listeners(budget);
     const arrivals = new Arrivals(options);
     this.arrivals = arrivals;
     const retention = new Retention(options);
@@ -91,6 +108,7 @@ export class Stream {
         arrivals.notice();
         retention.notice();
         consumers.notice();
+        webhooks.notice();
         subscribers.notice();
         if (begin.firstCounter > firstCounter) streamObserver?.removed(begin.firstCounter - firstCounter);
         ({ firstCounter } = begin);
@@ -99,6 +117,7 @@ export class Stream {
       stopped: () => {
         arrivals.stop();
         retention.stop();
+        webhooks.stop();
         consumers.stop();
       },
     });
@@ -129,6 +148,24 @@ export class Stream {
   }
 
   /**
+   * Checks events that are not to be stored, on the leader, as if they were: what breaks a schema is refused. Rejects
+   * with PERMISSION_DENIED where one producer alone may write, and as {@link submit} does.
+   */
+  async checkNonDurable(body: PackedBody): Promise<NonDurableBatch> {
+    const { writer } = this.state.validation ?? {};
+    if (writer !== undefined)
+      throw new FlotillaError(
+        'PERMISSION_DENIED',
+        `only producer "${writer}" writes to this stream, and what it stores`,
+      );
+    const { refusal } = this.checks.areNeededFor(body) ? await this.checks.check(body, false) : {};
+    if (refusal !== undefined) throw refusal;
+    if (this.group.role !== 'leader')
+      throw new FlotillaError('NOT_LEADER', 'this node does not lead any more; nothing was done: try again');
+    return { body, timestampMs: this.options.clock.utcMs() };
+  }
+
+  /**
    * Which events of a committed batch are kept as dead letters: positions from 0 on. What retention has taken meanwhile
    * is not known any more.
    */
@@ -144,6 +181,11 @@ export class Stream {
     return this.append(actor, { ...terms, body }, (command) => this.group.propose(command));
   }
 
+  /** Appends events of the system's own, on the leader: in namespaces that no client writes to. */
+  appendOwn(actor: ActorId, events: readonly NewEvent[]): Promise<Proposed> {
+    return this.append(actor, { body: packBody(events), isOwn: true }, (command) => this.group.propose(command));
+  }
+
   /** Appends what has become of a group's events, with a batch or without one: both, or neither. */
   private settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
@@ -152,18 +194,23 @@ export class Stream {
 
   private async append(
     actor: ActorId,
-    { body: sent, stamp = NO_PRODUCER, conditions = [], progress }: SubmittedBatch & { readonly progress?: Progress },
+    batch: SubmittedBatch & { readonly progress?: Progress },
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    for (;;) {
-      const check = sent.count > 0 && this.checks.areNeeded ? await this.checks.check(sent) : undefined;
+    const { body: sent, stamp = NO_PRODUCER, conditions = [], progress, isOwn = false } = batch;
+    if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
+      throw new FlotillaError('NOT_READY', 'the stream has just been made, and takes events in a moment: try again');
+    let guard: Guard | undefined;
+    for (let tries = 1; ; tries++) {
+      const check = sent.count > 0 && this.checks.areNeededFor(sent) ? await this.checks.check(sent) : undefined;
       const body = check?.body ?? sent;
-      const guard = conditions.length === 0 ? undefined : await this.conditions.look(conditions);
+      if (conditions.length > 0) guard = await this.conditions.look(conditions, guard);
       const lastEvents = this.conditions.areInUse ? lastEventsIn(body) : undefined;
       try {
-        return await propose(appendCommand(actor, { body, stamp, lastEvents, progress, check, guard }));
+        return await propose(appendCommand(actor, { body, stamp, lastEvents, progress, check, guard, isOwn }));
       } catch (error) {
-        if (!(error instanceof OutdatedGuard || error instanceof OutdatedCheck)) throw error;
+        const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
+        if (!isOutdated || tries === LIMITS.appendTries) throw error;
       }
     }
   }
@@ -200,7 +247,7 @@ export class Stream {
   byNamespace(turns: Turns = UNDIVIDED): NamespaceReads {
     const { group, stored } = this.options;
     return {
-      matching: (namespaces) => new GlobReads(group, stored.search(namespaces, turns)),
+      matching: (namespaces) => new GlobReads(group, stored.search(namespaces, turns), { looksAhead: true }),
       list: (listing) => listNamespaces(this, stored, listing, turns),
     };
   }

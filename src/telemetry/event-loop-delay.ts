@@ -1,19 +1,19 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks';
-
-/** How often a sample is taken. Each one wakes the process, which an idle node pays for. */
-const RESOLUTION_MS = 50;
+import { createHistogram } from 'node:perf_hooks';
 
 /**
  * The figures cover at least this long a time: several scrapers that come shortly after each other see the same stall.
  */
 const WINDOW_MS = 10_000;
 
-/** How often the stalls are looked at; what stood still for less may not be seen. */
-const LOOK_MS = 50;
+/**
+ * How often the loop is looked at: what held it up for less may not be seen. Each look wakes the process, which an idle
+ * node pays for.
+ */
+const LOOK_MS = 100;
 
 /** How late the event loop runs its timers: a node that is late with its heartbeats loses its leadership. */
 export class EventLoopMonitor {
-  private readonly histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
+  private readonly histogram = createHistogram();
   private readonly timer: NodeJS.Timeout;
   private windowStartMs = performance.now();
   private longestStallMs = 0;
@@ -21,18 +21,16 @@ export class EventLoopMonitor {
   private cpu = process.cpuUsage();
 
   constructor() {
-    this.histogram.enable();
     this.timer = setInterval(() => this.look(), LOOK_MS).unref();
   }
 
   /** Of the delays in the latest window, and the longest stall since the process started. */
   read(): Readonly<Record<'p50Seconds' | 'p99Seconds' | 'maxSeconds' | 'stallMaxSeconds', number>> {
-    const seconds = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e9 - RESOLUTION_MS / 1e3);
     const { histogram } = this;
     const delay = {
-      p50Seconds: seconds(histogram.percentile(50)),
-      p99Seconds: seconds(histogram.percentile(99)),
-      maxSeconds: seconds(histogram.max),
+      p50Seconds: histogram.percentile(50) / 1e6,
+      p99Seconds: histogram.percentile(99) / 1e6,
+      maxSeconds: histogram.max / 1e6,
       stallMaxSeconds: this.longestStallMs / 1000,
     };
     if (performance.now() - this.windowStartMs >= WINDOW_MS) {
@@ -43,7 +41,6 @@ export class EventLoopMonitor {
   }
 
   close(): void {
-    this.histogram.disable();
     clearInterval(this.timer);
   }
 
@@ -55,6 +52,8 @@ export class EventLoopMonitor {
   private look(): void {
     const nowMs = performance.now();
     const lateMs = nowMs - this.lookedMs - LOOK_MS;
+    // In microseconds; a histogram takes no zero.
+    this.histogram.record(Math.max(1, Math.round(lateMs * 1000)));
     const { user, system } = process.cpuUsage(this.cpu);
     this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, (user + system) / 1000));
     this.lookedMs = nowMs;

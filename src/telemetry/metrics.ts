@@ -1,5 +1,5 @@
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
+import { ACTIONS, ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
 import type { LinkState } from '../group/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
 import { EventLoopMonitor } from './event-loop-delay.js';
@@ -52,11 +52,28 @@ function instrumentsOf(registry: Registry) {
       return { inc: (labels: Record<Label, Value>, by?: number) => counter.inc(labels, by) };
     },
     gauge: (name: string, help: string) => new Gauge({ name, help, registers }),
-    /** A gauge for each peer, by actor id. `reset` forgets one that left, or that only a leader measures. */
+    /** A gauge for each value of its label, which are a closed set. */
+    gaugeBy: <Label extends string, Value extends string>(
+      name: string,
+      help: string,
+      label: Label,
+      values: readonly Value[],
+    ) => {
+      const gauge = new Gauge({ name, help, registers, labelNames: [label] });
+      for (const value of values) gauge.labels(value).set(0);
+      return { set: (value: Value, count: number) => gauge.labels(value).set(count) };
+    },
+    /** A gauge for each stream, of which a bounded number is measured. `reset` forgets those that are gone. */
+    gaugeByStream: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['stream'] }),
+    /** The same by peer, which only a leader measures. */
+    gaugeByStreamAndPeer: (name: string, help: string) =>
+      new Gauge({ name, help, registers, labelNames: ['stream', 'peer'] }),
+    /** A gauge for each peer, by actor id. `reset` forgets one that left. */
     gaugeByPeer: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['peer'] }),
     /** By consumer group, of which a stream has a bounded number. `reset` forgets those that only a leader measures. */
-    gaugeByGroup: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['group'] }),
-    counterByGroup: (name: string, help: string) => new Counter({ name, help, registers, labelNames: ['group'] }),
+    gaugeByGroup: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['stream', 'group'] }),
+    counterByGroup: (name: string, help: string) =>
+      new Counter({ name, help, registers, labelNames: ['stream', 'group'] }),
     /** One of a closed set of states: its gauge is 1, the others' are 0. */
     state: <State extends string>(name: string, help: string, label: string, states: readonly State[]) => {
       const gauge = new Gauge({ name, help, registers, labelNames: [label] });
@@ -118,11 +135,25 @@ export function createMetrics() {
   };
 }
 
-function raftMetrics({ counter, gauge, gaugeByPeer, state }: Instruments) {
+function raftMetrics({ counter, gauge, gaugeBy, gaugeByStream, gaugeByStreamAndPeer }: Instruments) {
   return {
-    raftTerm: gauge('flotilla_raft_term', "Raft's current term."),
-    raftRole: state('flotilla_raft_role', '1 for the role that this node has, 0 for the others.', 'role', RAFT_ROLES),
-    leaderKnown: gauge('flotilla_raft_leader_known', '1 while this node leads or knows the leader, else 0.'),
+    streams: gaugeBy(
+      'flotilla_streams',
+      'Streams that this node has a replica of, by the role that it has in them.',
+      'role',
+      RAFT_ROLES,
+    ),
+    membersAway: gauge(
+      'flotilla_members_away',
+      'Members that have been gone for so long that others got their replicas of streams.',
+    ),
+    leaderlessStreams: gauge(
+      'flotilla_streams_without_leader',
+      'Streams that this node has a replica of and knows no leader of.',
+    ),
+    raftTerm: gaugeByStream('flotilla_raft_term', "Raft's current term."),
+    leaderKnown: gaugeByStream('flotilla_raft_leader_known', '1 while this node leads or knows the leader, else 0.'),
+    isLeader: gaugeByStream('flotilla_raft_is_leader', '1 while this node leads, else 0.'),
     raftGroups: gauge('flotilla_raft_groups', 'Raft groups that this node has a replica of.'),
     quiescedGroups: gauge(
       'flotilla_raft_quiesced_groups',
@@ -134,17 +165,20 @@ function raftMetrics({ counter, gauge, gaugeByPeer, state }: Instruments) {
       'flotilla_raft_leadership_changes_total',
       'Times that this node saw another leader take over.',
     ),
-    commitIndex: gauge(
+    commitIndex: gaugeByStream(
       'flotilla_raft_commit_index',
       'Log index up to which this node knows that everything is on a majority.',
     ),
-    appliedIndex: gauge('flotilla_raft_applied_index', 'Log index up to which consumers of this node are served.'),
-    lastIndex: gauge('flotilla_raft_last_index', "Last index of this node's log."),
-    matchIndex: gaugeByPeer(
+    appliedIndex: gaugeByStream(
+      'flotilla_raft_applied_index',
+      'Log index up to which consumers of this node are served.',
+    ),
+    lastIndex: gaugeByStream('flotilla_raft_last_index', "Last index of this node's log."),
+    matchIndex: gaugeByStreamAndPeer(
       'flotilla_raft_match_index',
       'Leader only: log index up to which the peer is known to hold the log.',
     ),
-    replicationLag: gaugeByPeer(
+    replicationLag: gaugeByStreamAndPeer(
       'flotilla_raft_replication_lag_entries',
       'Leader only: log entries that the peer is behind the leader.',
     ),
@@ -173,6 +207,12 @@ function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
       'code',
       ERROR_CODES,
     ),
+    rateLimited: counterBy(
+      'flotilla_rate_limited_total',
+      'Calls, and batches of a producer, that this node refused because of a rate limit, by what they wanted to do.',
+      'action',
+      ACTIONS,
+    ),
     deadLetters: counter(
       'flotilla_dead_letters_total',
       'Events that this node acknowledged, and that are kept as dead letters because they break a schema.',
@@ -190,7 +230,7 @@ function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
   };
 }
 
-function storageMetrics({ counter, gauge, histogram, state }: Instruments) {
+function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Instruments) {
   return {
     persistSeconds: histogram(
       'flotilla_persist_duration_seconds',
@@ -214,12 +254,16 @@ function storageMetrics({ counter, gauge, histogram, state }: Instruments) {
       'state',
       DISK_PRESSURES,
     ),
-    logBytes: gauge('flotilla_log_bytes', 'Size of the log records that this node stores.'),
-    logBeginIndex: gauge(
+    logBytes: gauge('flotilla_log_bytes', 'Size of the log records that this node stores, of all streams.'),
+    streamBytes: gaugeByStream('flotilla_stream_log_bytes', 'Size of the log records that this node stores of it.'),
+    logBeginIndex: gaugeByStream(
       'flotilla_log_begin_index',
       "Log index after which this node's log begins: what stood before it was given up.",
     ),
-    firstCounter: gauge('flotilla_stream_first_event', 'Counter of the first event that is delivered, or will be.'),
+    firstCounter: gaugeByStream(
+      'flotilla_stream_first_event',
+      'Counter of the first event that is delivered, or will be.',
+    ),
     eventsRemoved: counter(
       'flotilla_events_removed_total',
       'Events that are not delivered any more, as seen by this node while it ran.',

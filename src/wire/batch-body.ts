@@ -164,6 +164,28 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata });
 }
 
+/** The distinct namespaces of a checked body, without a look at the rest. */
+export function namespacesIn(body: Uint8Array): string[] {
+  const cursor = cursorAtNamespaces(body);
+  return Array.from({ length: cursor.array('namespaces', LIMITS.eventsPerBatch) }, () => cursor.text('namespaces'));
+}
+
+/** Whether some events of a checked body have no namespace. It looks at the first columns only. */
+export function isNameless(body: Uint8Array): boolean {
+  const cursor = cursorAtNamespaces(body);
+  for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
+    if (cursor.skipText('namespaces') === 0) return true;
+  return false;
+}
+
+function cursorAtNamespaces(body: Uint8Array): BodyCursor {
+  const cursor = new BodyCursor(body);
+  cursor.array('it', BODY_COLUMNS);
+  cursor.number('version');
+  cursor.number('count');
+  return cursor;
+}
+
 /** So many texts are read without an interruption. */
 const TEXTS_AT_ONCE = 256;
 

@@ -36,11 +36,18 @@ export class BodyCursor {
     return kind < 0x80 ? kind : this.sized(kind - 0xcc, 0x80, what, 'a number');
   }
 
-  text(what: string): string {
+  /** Steps over a text, and returns its length in bytes. */
+  skipText(what: string): number {
     const kind = this.uint(1, what);
     const length = kind >= 0xa0 && kind <= 0xbf ? kind & 0x1f : this.sized(kind - 0xd9, 32, what, 'text');
-    const start = this.at;
-    const end = this.advance(length, what);
+    this.advance(length, what);
+    return length;
+  }
+
+  text(what: string): string {
+    const length = this.skipText(what);
+    const end = this.at;
+    const start = end - length;
     for (let at = start; at < end; at++) {
       if ((this.bytes[at] ?? 0) < 0x80) continue;
       if (!isUtf8(this.bytes.subarray(start, end))) throw malformed(`${what} is not UTF-8`);

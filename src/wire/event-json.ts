@@ -1,6 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 import { invalidArgument, messageOf } from '../base/index.js';
-import { type Event, type EventId, excerpt, formatEventId, type NewEvent, parseEventId } from '../event/index.js';
+import {
+  type Event,
+  type EventId,
+  excerpt,
+  formatEventId,
+  type NewEvent,
+  type NonDurableEvent,
+  parseEventId,
+} from '../event/index.js';
 import { repeatedKey } from './json-keys.js';
 
 /**
@@ -20,9 +28,21 @@ export interface EventJson {
   readonly dataBase64?: string;
 }
 
+/** An event that is not stored. */
+export interface NonDurableEventJson extends Omit<EventJson, 'id'> {
+  readonly durable: false;
+}
+
 export function eventToJson(event: Event): EventJson {
+  return { id: formatEventId(event.id), ...contentToJson(event) };
+}
+
+export function nonDurableToJson(event: NonDurableEvent): NonDurableEventJson {
+  return { durable: false, ...contentToJson(event) };
+}
+
+function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
   return {
-    id: formatEventId(event.id),
     ...(event.parentId === undefined ? {} : { parentId: formatEventId(event.parentId) }),
     namespace: event.namespace,
     timestamp: new Date(event.timestampMs).toISOString(),
@@ -68,6 +88,29 @@ export function newEventFromJson(line: string, field: string, defaultNamespace?:
   return newEventOf(parseRecord(line, field), field, defaultNamespace);
 }
 
+/** An event that somebody has sent, and whether it is to be stored. */
+export interface SentEvent {
+  readonly event: NewEvent;
+  readonly isDurable: boolean;
+}
+
+/** Like {@link newEventFromJson}, with one key more: `durable`. */
+export function sentEventFromJson(line: string, field: string): SentEvent {
+  return sentEventOf(parseRecord(line, field), field);
+}
+
+/** The same, of what was parsed already. */
+export function sentEventFromValue(value: unknown, field: string): SentEvent {
+  return sentEventOf(recordOf(value, field), field);
+}
+
+function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
+  const isDurable = record.get('durable') ?? true;
+  if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: it must be true or false`);
+  record.delete('durable');
+  return { event: newEventOf(record, field), isDurable };
+}
+
 /** Like {@link newEventFromJson}, with the id that the event had; undefined where the line tells of none. */
 export function exportedEventFromJson(line: string, field: string): { id: EventId | undefined; event: NewEvent } {
   const record = parseRecord(line, field);
@@ -91,18 +134,24 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
   };
 }
 
-function parseRecord(line: string, field: string): Map<string, unknown> {
+/** The keys and values of an object, each key there once. Throws INVALID_ARGUMENT. */
+export function parseRecord(line: string, field: string): Map<string, unknown> {
   let value: unknown;
   try {
     value = JSON.parse(line);
   } catch (error) {
     throw invalidArgument(`${field}: not JSON: ${messageOf(error)}`, { cause: error });
   }
-  if (!isRecord(value)) throw invalidArgument(`${field}: not a JSON object`);
+  const record = recordOf(value, field);
   // Data is a string here: what it holds, JSON or not, is the producer's own.
   const repeated = repeatedKey(line);
   if (repeated !== undefined)
     throw invalidArgument(`${field}: the key ${excerpt(repeated)} is there twice, and only one could count`);
+  return record;
+}
+
+function recordOf(value: unknown, field: string): Map<string, unknown> {
+  if (!isRecord(value)) throw invalidArgument(`${field}: not a JSON object`);
   return new Map(Object.entries(value));
 }
 
@@ -135,16 +184,22 @@ function dataOf(record: ReadonlyMap<string, unknown>, field: string): Uint8Array
   const base64 = textOf(record, 'dataBase64', field);
   if (text !== undefined && base64 !== undefined)
     throw invalidArgument(`${field}: data and dataBase64 are given; write one of them`);
-  if (base64 !== undefined) {
-    const bytes = Buffer.from(base64, 'base64');
-    // Node skips what is not Base64; only what comes out the same was that.
-    if (bytes.toString('base64') !== base64)
-      throw invalidArgument(`${field}.dataBase64: it is not Base64 with its padding`);
-    return bytes;
-  }
-  const bytes = Buffer.from(text ?? '', 'utf8');
-  if (text !== undefined && bytes.toString('utf8') !== text)
-    throw invalidArgument(`${field}.data: it holds a lone surrogate, which is not Unicode text`);
+  return base64 === undefined ? bytesOfText(text ?? '', `${field}.data`) : bytesOfBase64(base64, `${field}.dataBase64`);
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function bytesOfBase64(base64: string, field: string): Uint8Array {
+  const bytes = Buffer.from(base64, 'base64');
+  // Node skips what is not Base64; only what comes out the same was that.
+  if (bytes.toString('base64') !== base64) throw invalidArgument(`${field}: it is not Base64 with its padding`);
+  return bytes;
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function bytesOfText(text: string, field: string): Uint8Array {
+  const bytes = Buffer.from(text, 'utf8');
+  if (bytes.toString('utf8') !== text)
+    throw invalidArgument(`${field}: it holds a lone surrogate, which is not Unicode text`);
   return bytes;
 }
 

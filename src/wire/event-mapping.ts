@@ -7,6 +7,7 @@ import {
   formatEventId,
   type NewEvent,
   NO_PRODUCER,
+  type NonDurableEvent,
   type ProducerStamp,
   parseEventId,
 } from '../event/index.js';
@@ -23,9 +24,10 @@ export function newEventFromProto(message: proto.NewEvent, field: string): NewEv
   };
 }
 
-export function eventToProto(event: Event): proto.Event {
+/** One that is not stored has no id. */
+export function eventToProto(event: Event | NonDurableEvent): proto.Event {
   return {
-    id: formatEventId(event.id),
+    id: 'id' in event ? formatEventId(event.id) : '',
     parentId: event.parentId === undefined ? '' : formatEventId(event.parentId),
     namespace: event.namespace,
     timestampMs: event.timestampMs,
@@ -36,13 +38,17 @@ export function eventToProto(event: Event): proto.Event {
   };
 }
 
-/** An event that a node sent. Throws INVALID_ARGUMENT where no node of this version would. */
+/** An event that a node sent, and that is stored. Throws INVALID_ARGUMENT where no node of this version would. */
 export function eventFromProto(message: proto.Event): Event {
+  return { id: parseEventId(message.id, 'event.id'), ...nonDurableFromProto(message) };
+}
+
+/** The same of one that is not. */
+export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
   if (Math.abs(message.timestampMs) > LATEST_TIMESTAMP_MS) {
     throw invalidArgument(`event.timestamp_ms: ${message.timestampMs} is not a time`);
   }
   return {
-    id: parseEventId(message.id, 'event.id'),
     parentId: message.parentId === '' ? undefined : parseEventId(message.parentId, 'event.parent_id'),
     namespace: message.namespace,
     timestampMs: message.timestampMs,
@@ -90,14 +96,6 @@ interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadL
 export function receiptToProto({ firstId, lastId, deadLetters, ...receipt }: EventReceipt): proto.Receipt {
   const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
   return { ...receipt, ...ids, deadLetters: [...deadLetters] };
-}
-
-export function receiptFromProto({ firstId, lastId, ...receipt }: proto.Receipt): EventReceipt {
-  return {
-    ...receipt,
-    firstId: parseEventId(firstId, 'receipt.first_id'),
-    lastId: parseEventId(lastId, 'receipt.last_id'),
-  };
 }
 
 /** A stamp on its way to another node; absent for a batch that has none. */

@@ -23,6 +23,26 @@ export function repeatedKey(json: string): string | undefined {
   return undefined;
 }
 
+/** The value that a key of an object in valid JSON has, as it was written; undefined where there is no such key. */
+export function valueText(json: string, key: string): string | undefined {
+  let begin = -1;
+  let depth = 0;
+  for (let at = 0; at < json.length; at++) {
+    const character = json[at];
+    if (character === '"') {
+      const end = endOfString(json, at);
+      COLON.lastIndex = end + 1;
+      if (begin === -1 && depth === 1 && COLON.test(json) && JSON.parse(json.slice(at, end + 1)) === key)
+        begin = COLON.lastIndex;
+      at = end;
+    } else if (character === '{' || character === '[') depth++;
+    else if (character === '}' || character === ']') depth--;
+    const isEnd = depth === 0 || (depth === 1 && character === ',');
+    if (begin !== -1 && isEnd) return json.slice(begin, at).trim();
+  }
+  return undefined;
+}
+
 const COLON = /[ \t\r\n]*:/y;
 
 /** Position of the quote that ends the string which begins at `start`: the first with an even number of `\` before. */

@@ -47,12 +47,18 @@ const SATURATING: ReadonlySet<string> = new Set([
   'flotilla.v1.ReadRequest.limit',
   'flotilla.v1.ReadRequest.last',
   'flotilla.v1.ListNamespacesRequest.limit',
+  'flotilla.v1.ListParkedRequest.limit',
+  'flotilla.v1.ReplayParkedRequest.limit',
+  'flotilla.v1.DropParkedRequest.limit',
   'flotilla.v1.TraceRequest.depth',
   'flotilla.v1.TraceRequest.limit',
 ]);
 
 /** Numbers that are text in the generated types, so that all 64 bits come through. */
-const EXACT: ReadonlySet<string> = new Set(['flotilla.v1.ProduceRequest.request_id']);
+const EXACT: ReadonlySet<string> = new Set([
+  'flotilla.v1.ProduceRequest.request_id',
+  'flotilla.v1.Settlement.request_id',
+]);
 
 /** Values of FieldDescriptorProto.Type by how the wire has them; a group, 10, is no field of ours. */
 const TYPES: ReadonlyMap<WireType, readonly number[]> = new Map([

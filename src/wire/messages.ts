@@ -1,6 +1,7 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import { type FlotillaError, invalidArgument, messageOf } from '../base/index.js';
+import { type FlotillaError, invalidArgument, messageOf, type Permission } from '../base/index.js';
+import type { Permission as ProtoPermission } from './gen/flotilla/v1/access_service.js';
 
 /** A writer that held a longer message gives up its memory. */
 const KEPT_BYTES = 512 * 1024;
@@ -83,11 +84,32 @@ export function isCompression(name: string): name is Compression {
 
 /** Undefined where it inflates to more than `bytesMax`; then no more than these were made. Throws INVALID_ARGUMENT. */
 export function inflate(compression: Compression, bytes: Uint8Array, bytesMax: number): Buffer | undefined {
+  const options = { maxOutputLength: bytesMax, chunkSize: chunkSizeFor(compression, bytes, bytesMax) };
   try {
-    return (compression === 'gzip' ? gunzipSync : inflateSync)(bytes, { maxOutputLength: bytesMax });
+    return (compression === 'gzip' ? gunzipSync : inflateSync)(bytes, options);
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     const why = `the message can't be inflated as ${compression}: ${messageOf(error)}`;
     throw invalidArgument(why, { cause: error });
   }
+}
+
+/**
+ * What comes out in one piece takes half the memory of pieces that are joined. A gzip says in its last four bytes how
+ * long it is: RFC 1952, section 2.3.1.
+ */
+function chunkSizeFor(compression: Compression, bytes: Uint8Array, bytesMax: number): number {
+  const { buffer, byteOffset, byteLength } = bytes;
+  if (compression !== 'gzip' || byteLength < GZIP_BYTES_MIN) return CHUNK_BYTES;
+  const length = new DataView(buffer, byteOffset, byteLength).getUint32(byteLength - 4, true);
+  // One byte more: a piece that is full is followed by another.
+  return Math.max(CHUNK_BYTES, Math.min(length, bytesMax) + 1);
+}
+
+/** What one without any content takes. */
+const GZIP_BYTES_MIN = 18;
+const CHUNK_BYTES = 16 * 1024;
+
+export function permissionToProto({ actions, streams, namespaces }: Permission): ProtoPermission {
+  return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };
 }

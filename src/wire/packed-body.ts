@@ -192,7 +192,7 @@ export function checkPackedBody({ body, count, checksum }: PackedBody, limits: E
 
 function checkNamespaces(reader: BodyReader): void {
   for (const [index, namespace] of reader.namespaces.entries()) {
-    const problem = namespaceProblem(namespace);
+    const problem = namespace === '' ? undefined : namespaceProblem(namespace);
     if (problem === undefined) continue;
     let position = 0;
     while (reader.namespaceIndexOf(position) !== index) position++;

@@ -140,7 +140,8 @@ test('a line that the node refuses ends the input: all before it are there, noth
       checkPackedBody(packed, { eventDataBytes: 100 });
       return 'append';
     } catch (error) {
-      return { failure: { code: 'MESSAGE_TOO_LARGE', message: messageOf(error) } };
+      const message = `${messageOf(error)}; nothing was appended`;
+      return { failure: { code: 'MESSAGE_TOO_LARGE', message } };
     }
   };
   const texts = Array.from({ length: 10 }, (_, line) => (line === 5 ? 'x'.repeat(101) : `line ${line + 1}`));
@@ -156,7 +157,7 @@ test('a line that the node refuses ends the input: all before it are there, noth
     assert.equal(code, 1);
     assert.match(
       stderr,
-      /^5 events, up to line 5, are appended; nothing after that\nerror: line 6\.data: 101 bytes are more/,
+      /^5 events, up to line 5, are appended; nothing after that\nerror: line 6\.data: 101 bytes are more[^;]*\n$/,
     );
     assert.deepEqual(log.texts(), texts.slice(0, 5));
   }
@@ -321,8 +322,9 @@ test('a reader that closes the pipe ends a consume quietly', async () => {
 });
 
 test('cluster status --json is an array with a row per member', async () => {
+  const figures = { term: 3, commitIndex: 9, lastIndex: 10, streams: 12, ledStreams: 4, leaderlessStreams: 1 };
   node.nodes = [
-    { actorId: 1, address: node.address, role: 1, term: 3, commitIndex: 9, lastIndex: 10, reachable: true },
+    { actorId: 1, address: node.address, role: 1, ...figures, reachable: true },
     { actorId: 2, address: '127.0.0.1:9' },
   ];
   const result = await runCli(at('cluster', 'status', '--json'));
@@ -331,13 +333,22 @@ test('cluster status --json is an array with a row per member', async () => {
       actorId: 1,
       address: node.address,
       role: 'leader',
-      term: 3,
-      commitIndex: 9,
-      lastIndex: 10,
+      ...figures,
       lag: 0,
       reachable: true,
+      drained: false,
+      away: false,
     },
-    { actorId: 2, address: '127.0.0.1:9', role: null, term: 0, commitIndex: 0, lastIndex: 0, lag: 0, reachable: false },
+    {
+      actorId: 2,
+      address: '127.0.0.1:9',
+      role: null,
+      ...Object.fromEntries(Object.keys(figures).map((figure) => [figure, 0])),
+      lag: 0,
+      reachable: false,
+      drained: false,
+      away: false,
+    },
   ]);
   node.nodes = [];
 });

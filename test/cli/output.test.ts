@@ -23,14 +23,20 @@ test('the table of the members is aligned, and has dashes where nothing is known
     lag: 0,
     reachable: true,
     version: '',
+    streams: 12,
+    ledStreams: 4,
+    leaderlessStreams: 0,
+    drained: true,
+    away: false,
   } satisfies NodeStatus;
-  const down = { ...up, actorId: 65535, address: 'b:1', role: undefined, reachable: false } satisfies NodeStatus;
+  const gone = { reachable: false, drained: false, away: true };
+  const down = { ...up, actorId: 65535, address: 'b:1', role: undefined, ...gone } satisfies NodeStatus;
   assert.equal(
     tableOf([up, down], false),
     [
-      'ACTOR  ADDRESS         ROLE    TERM  COMMIT  LAST  LAG  REACHABLE',
-      '1      127.0.0.1:3000  leader  3     1200    1201  0    yes',
-      '65535  b:1             -       -     -       -     -    no',
+      'ACTOR  ADDRESS         ROLE    TERM  COMMIT  LAST  LAG  STREAMS  LED  LEADERLESS  REACHABLE  STATE',
+      '1      127.0.0.1:3000  leader  3     1200    1201  0    12       4    0           yes        drained',
+      '65535  b:1             -       -     -       -     -    -        -    -           no         away',
       '',
     ].join('\n'),
   );

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -21,6 +24,7 @@ const COMMANDS = [
   'stream show',
   'trace 1.1',
   'channel list',
+  'webhook list',
   'group list',
   'produce -n /a',
   'produce -n /a --stdin',
@@ -29,8 +33,16 @@ const COMMANDS = [
   'cluster form --without a:1',
   'cluster remove 1',
   'cluster transfer',
+  'cluster drain 1',
+  'cluster balance',
   'channel create a',
+  'webhook create a http://b',
   'group create a',
+  'key create a --allow read',
+  'key rotate a',
+  'key show a',
+  'user create a --allow read --password 12345678',
+  'token create --user a --password 12345678',
 ];
 
 test('every command that finds no node says so in plain words, and ends with 3', async () => {
@@ -42,10 +54,18 @@ test('every command that finds no node says so in plain words, and ends with 3',
       assert.equal(code, 3, `${line}: ${stderr}`);
       assert.match(
         stderr,
-        /(^|\n)error: no node can be reached at 127\.0\.0\.1:1; is one running there\? .* \(UNREACHABLE\)\n$/,
+        /^error: no node can be reached at \S+; is one running there\? connect ECONNREFUSED \S+ \(UNREACHABLE\)\n$/m,
         line,
       );
     }
   };
   await Promise.all(Array.from({ length: 8 }, runSome));
+});
+
+test('a read at an HTTP/2 server that never answers has no unknown outcome: it ends with 3', async (context) => {
+  const server = createServer().on('stream', (stream) => stream.on('error', () => undefined));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => server.close());
+  const { code, stderr } = await runCli(['consume', '-H', `127.0.0.1:${(server.address() as AddressInfo).port}`]);
+  assert.equal(code, 3, stderr);
 });

@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
 import { COMMANDS, runCommandLine } from '../../cli/command-line.js';
@@ -123,6 +126,31 @@ test('an empty environment variable counts as none, for every option of every co
       }
     }
   }
+});
+
+test('a file that holds no schema, or more than can count, changes nothing', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'flotilla-usage-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const files: readonly (readonly [string | Buffer, RegExp])[] = [
+    ['{"type":"object","type":"string"}', /the key "type" is there twice/],
+    // In a request it removes the schema.
+    ['null', /it is null; write none/],
+    [Buffer.from('{"const":"caf\u00e9"}', 'latin1'), /it is not UTF-8/],
+    ['', /JSON/],
+  ];
+  for (const [position, [content, message]] of files.entries()) {
+    const file = join(folder, `${position}.json`);
+    writeFileSync(file, content);
+    const { code, stderr } = await runHere(['stream', 'set', '--schema', `/a=${file}`], {});
+    assert.match(stderr, message);
+    assert.equal(code, 2);
+  }
+});
+
+test('an input that is not there is told in one line', async () => {
+  const { code, stderr } = await runHere(['import', '/nowhere/events.jsonl'], {});
+  assert.match(stderr, /^error: the input can't be read: ENOENT[^\n]*\n$/);
+  assert.equal(code, 1);
 });
 
 test('-V and --help are there everywhere, on stdout, with examples', async () => {

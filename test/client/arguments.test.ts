@@ -7,11 +7,22 @@ import { clientOf, cluster, only } from '../support/fake-cluster.js';
 /** Every call that a client takes; the compiler asks for a new one here. */
 type Call = Exclude<
   keyof FlotillaClient,
-  'writable' | 'drained' | 'close' | 'group' | 'channel' | 'aggregate' | 'typed' | typeof Symbol.asyncDispose
+  | 'writable'
+  | 'drained'
+  | 'close'
+  | 'group'
+  | 'channel'
+  | 'webhook'
+  | 'aggregate'
+  | 'typed'
+  | 'access'
+  | typeof Symbol.asyncDispose
 >;
 
 /** Arguments that are wrong, and how the refusal begins. */
 type Wrong = readonly (readonly [args: readonly unknown[], begins: string])[];
+
+const COPY = { checkpoint: new Uint8Array(1), records: () => [] };
 
 const WRONG_READS: Wrong = [
   [[null], 'options: '],
@@ -30,7 +41,9 @@ const WRONG_READS: Wrong = [
   [[{ last: 1.5 }], 'last: '],
   [[{ backwards: 'yes' }], 'backwards: '],
   [[{ consistency: 'strong' }], 'consistency: '],
+  [[{ nonDurable: 1 }], 'nonDurable: '],
   [[{ onStarted: 'told' }], 'onStarted: '],
+  [[{ onDropped: 5 }], 'onDropped: '],
   [[{ onReconnect: 1 }], 'onReconnect: '],
   [[{ signal: new AbortController() }], 'signal: '],
 ];
@@ -52,6 +65,12 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
   append: [
     [[], 'events: '],
     [[{ namespace: '/a' }], 'events: '],
+    [[[]], 'events: '],
+    [[[{ namespace: '/a' }, 5]], 'events[1]: '],
+    [[[{ namespace: '/a' }], { expectLast: {} }], 'expectLast.namespace: '],
+  ],
+  publish: [
+    [[], 'events: '],
     [[[]], 'events: '],
     [[[{ namespace: '/a' }, 5]], 'events[1]: '],
   ],
@@ -89,6 +108,15 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [[{ after: 5 }], 'after: '],
     [[{ signal: 5 }], 'signal: '],
   ],
+  restoreLog: [
+    [[5], 'name: '],
+    [['a b'], 'name: '],
+    [['a', null], 'copy: '],
+    [['a', { checkpoint: 'x' }], 'checkpoint: '],
+    [['a', COPY, null], 'options: '],
+    [['a', COPY, { replicas: '3' }], 'replicas: '],
+    [['a', COPY, { signal: 5 }], 'signal: '],
+  ],
   namespaces: [
     [[5], 'glob: '],
     [['/**', null], 'options: '],
@@ -98,6 +126,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
   status: [],
   groups: [],
   channels: [],
+  webhooks: [],
   formCluster: [
     [[], 'without: '],
     [['127.0.0.1:3000'], 'without: '],
@@ -113,6 +142,12 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [['1'], 'actor: '],
     [[1.5], 'actor: '],
   ],
+  drainMember: [
+    [[], 'actor: '],
+    [[0], 'actor: '],
+  ],
+  endDrain: [[['2'], 'actor: ']],
+  balanceStreams: [[[{ dryRun: 1 }], 'dryRun: ']],
   createStream: [
     [[], 'name: '],
     [['no such/name'], 'name: '],
@@ -133,8 +168,10 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [[{ maxEvents: '5' }], 'maxEvents: '],
     [[{ maxAgeMs: 0 }], 'maxAgeMs: '],
     [[{ schemas: { '/a': 5 } }], 'schemas["/a"]: '],
+    [[{ schemas: { '/a': { const: 1n } } }], 'schemas["/a"]: '],
     [[{ schemas: 5 }], 'schemas: '],
     [[{ deadLetters: 1 }], 'deadLetters: '],
+    [[{ writer: 1 }], 'writer: '],
   ],
 };
 
@@ -142,6 +179,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
 const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   produce: [{ namespace: '/a' }],
   append: [[{ namespace: '/a' }]],
+  publish: [[{ namespace: '/a' }]],
   respond: [{ id: '1.1' }, [{ namespace: '/a' }]],
   openProducer: ['name'],
   read: [],
@@ -150,13 +188,18 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   get: ['1.1'],
   trace: ['1.1'],
   readLog: [],
+  restoreLog: ['a', COPY],
   namespaces: ['/**'],
   status: [],
   groups: [],
   channels: [],
+  webhooks: [],
   formCluster: [[]],
   removeMember: [1],
   transferLeadership: [1],
+  drainMember: [1],
+  endDrain: [1],
+  balanceStreams: [],
   createStream: ['name'],
   streams: [],
   deleteStream: ['name'],
@@ -196,7 +239,6 @@ test('so does the client itself', () => {
     [[{ followLeader: 'no' }], 'followLeader: '],
     [[{ timeoutMs: '5' }], 'timeoutMs: '],
     [[{ connectTimeoutMs: 0 }], 'connectTimeoutMs: '],
-    [[{ maxEventBytes: Number.NaN }], 'maxEventBytes: '],
   ];
   for (const [[options], begins] of wrong) assert.throws(() => new make(options), refusal('INVALID_ARGUMENT', begins));
   assert.throws(() => parseHost(5 as unknown as string), refusal('INVALID_ARGUMENT', 'host: '));

@@ -59,7 +59,7 @@ test(
     for (const maxEvents of [500, 600, 700]) {
       await streams.unary('setStream', {
         stream: '',
-        settings: { maxEvents, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0 },
+        settings: { maxEvents, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined },
       });
       assert.equal((await streams.unary('getStream', { stream: '' })).stream?.settings?.maxEvents, maxEvents);
     }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { FlotillaClient } from '../../src/client/index.js';
@@ -80,5 +80,66 @@ test(
     const other = await cluster.command(two, ['backup', backup]);
     assert.equal(other.code, 1);
     assert.match(other.stderr, /^error: the stream does not continue the backup[^\n]*\(POSITION_MISMATCH\)\n$/);
+  }),
+);
+
+test(
+  'all streams are backed up, a remade one into another folder, and restored as a new cluster under their names',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const [node] = cluster.nodes;
+    assert.ok(node !== undefined);
+    const directory = join(cluster.dataDir, '..', 'backups');
+    const client = cluster.client();
+    const backUp = async (): Promise<string[]> => {
+      const { code, stdout, stderr } = await cluster.command(node, ['backup', '--all', directory]);
+      assert.deepEqual([code, stderr], [0, '']);
+      return stdout.trimEnd().split('\n');
+    };
+    const write = async (stream: string, ...texts: string[]): Promise<void> => {
+      for (const data of texts) await cluster.client({ stream }).produce({ namespace: `/${stream}`, data });
+    };
+    for (const name of ['a', 'b']) await client.createStream(name);
+    await write('default', 'one');
+    await write('a', 'old');
+    await write('b', 'one', 'two');
+    const first = await backUp();
+    assert.deepEqual(
+      first.map((line) => line.split(',')[0]),
+      ['default: events 1 to 1', 'a: events 1 to 1', 'b: events 1 to 2'],
+    );
+    await client.deleteStream('a');
+    await client.createStream('a');
+    await write('a', 'new', 'newer');
+    await write('b', 'three');
+    assert.equal((await backUp()).length, 3);
+    const folders = readdirSync(directory).map((name) => name.replace(/@[0-9a-f]{8}$/, ''));
+    assert.deepEqual(folders.sort(), ['@streams', 'a', 'a', 'b', 'default'].sort());
+    const checked = await flotilla(['restore', directory, '--verify-only']);
+    assert.equal(checked.code, 0, checked.stderr);
+
+    await node.kill('SIGKILL');
+    const inspected = await flotilla(['inspect', '-d', cluster.dataDir, '--json']);
+    const [{ groups }] = JSON.parse(inspected.stdout);
+    assert.deepEqual(
+      groups.map(({ stream }: { stream?: string }) => stream),
+      [undefined, 'default', 'b', 'a'],
+    );
+    rmSync(cluster.dataDir, { recursive: true });
+    const restored = await flotilla(['restore', directory, '-d', cluster.dataDir, '-A', '1']);
+    assert.equal(restored.code, 0, restored.stderr);
+    await cluster.start();
+    const now = cluster.client();
+    assert.deepEqual((await now.streams()).map(({ name }) => name).sort(), ['a', 'b', 'default']);
+    for (const [stream, ...texts] of [
+      ['default', 'one', 'four'],
+      ['a', 'new', 'newer', 'four'],
+      ['b', 'one', 'two', 'three', 'four'],
+    ] as const) {
+      await write(stream, 'four');
+      const held: string[] = [];
+      for await (const event of cluster.client({ stream }).read()) held.push(event.text());
+      assert.deepEqual(held, texts);
+    }
+    await now.createStream('c');
   }),
 );

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { present } from '../../src/base/index.js';
 import { proto } from '../../src/wire/index.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import { append, newEvent } from '../support/cluster-node.js';
@@ -18,7 +19,7 @@ test(
     await append(client, [newEvent({ namespace: '/good', data: Buffer.from('the only event') })]);
     client.close();
     const before = await cluster.equalDumps();
-    const indexes = await lastIndexes(cluster);
+    const ends = await logEnds(cluster);
 
     for (const request of badRequests()) {
       await context.test(request.name, () => refuses(cluster, request));
@@ -33,9 +34,12 @@ test(
       after.slice(1).map(({ data }) => data),
       ['first', 'last'],
     );
-    for (const [position, last] of (await lastIndexes(cluster)).entries()) {
-      const entries = last - (indexes[position] ?? 0);
-      assert.ok(entries === 1 || entries === 2, `two batches, which may share an entry, and nothing else: ${entries}`);
+    for (const [position, { index, term }] of (await logEnds(cluster)).entries()) {
+      const begun = present(ends[position], 'each node was asked before');
+      const entries = index - begun.index;
+      // A new leader begins its term with an entry of its own.
+      const most = 2 + term - begun.term;
+      assert.ok(entries >= 1 && entries <= most, `two batches, which may share an entry, and nothing else: ${entries}`);
     }
     for (const node of cluster.nodes) {
       assert.ok(node.running);
@@ -100,6 +104,11 @@ async function batchesStandAlone(cluster: Cluster): Promise<void> {
   }
 }
 
-async function lastIndexes(cluster: Cluster): Promise<number[]> {
-  return await Promise.all(cluster.nodes.map(async (node) => Number((await node.status())?.lastIndex)));
+async function logEnds(cluster: Cluster): Promise<{ index: number; term: number }[]> {
+  return await Promise.all(
+    cluster.nodes.map(async (node) => {
+      const status = await node.status();
+      return { index: Number(status?.lastIndex), term: Number(status?.term) };
+    }),
+  );
 }

@@ -158,7 +158,7 @@ function badReads(): BadRequest[] {
     of(
       'after the event, but of another actor',
       { startAfter: '1.2' },
-      /^start_after: .*0000000000000000000100001/,
+      /^start_after: .* no event 0000000000000000000100002;/,
       mismatch,
     ),
     of('after an event that is not there', { startAfter: '2.1' }, /^start_after: /, mismatch),
@@ -269,6 +269,20 @@ function badGroups(): BadRequest[] {
       bytes: encode(proto.SetGroupRequest, { stream: '', name: 'billing', settings: undefined }),
       says: /no group "billing"/,
       ...NOT_FOUND,
+    },
+    {
+      name: 'a new stream with schemas',
+      method: 'StreamService/CreateStream',
+      bytes: encode(proto.CreateStreamRequest, {
+        stream: 'checked',
+        replicas: 0,
+        settings: {
+          ...{ maxEvents: 0, maxBytes: 0, maxAgeMs: 0, violationPolicy: 0 },
+          schemas: [{ glob: '/a', schema: '{}' }],
+          writer: undefined,
+        },
+      }),
+      says: /^settings\.schemas: .*SetStream/,
     },
     list('with a bad glob', { globs: ['/a', '/foo**'] }, /^globs\[1\]: /),
     list('with a negative limit', { limit: -1 }, /^limit: -1 /),

@@ -1,12 +1,10 @@
 /** Conditional appends on real nodes: through a killed leader, and by way of every door. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { withReadyCluster } from '../support/cluster.js';
 import { flotilla } from '../support/command-process.js';
+import { outputOf } from '../support/docs.js';
 
 const NAMES = 200;
 const RIVALS = 4;
@@ -67,7 +65,7 @@ test(
     const produce = (...args: string[]) =>
       flotilla(['-H', node.address, 'produce', '-n', namespace, '-d', 'x', ...args]);
     const refused = await produce('--if-none', '/none', '--if-none', '/orders/*');
-    assert.deepEqual([refused.code, refused.stdout], [1, '']);
+    assert.deepEqual([refused.code, refused.stdout], [5, '']);
     assert.match(refused.stderr, new RegExp(`event ${third.id} in /orders/7 breaks a condition.*CONDITION_FAILED`));
     assert.equal((await produce('--if-none', '/orders/*', '--after', third.id)).code, 0);
     assert.match((await produce('--after', third.id)).stderr, /--after.*it goes with --if-none/);
@@ -77,14 +75,8 @@ test(
 test(
   'the example of docs/producing.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const doc = await readFile(new URL('../../docs/producing.md', import.meta.url), 'utf8');
-    const program = [...doc.matchAll(/```js\n(.*?)```/gs)].find(([block]) => block.includes('expectNone'))?.[1] ?? '';
-    const library = new URL('../../dist/src/client/index.js', import.meta.url).href;
-    const text = program
-      .replace("'flotilla/client'", `'${library}'`)
-      .replace('localhost:3000', cluster.node(1).address);
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', text]);
-    assert.equal(stdout, "[ 'fulfilled', 'rejected' ]\n");
+    const output = await outputOf('producing.md', 'expectNone', cluster.node(1));
+    assert.equal(output, "[ 'fulfilled', 'rejected' ]\n");
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ namespace }) => namespace),
       ['/users/ann', '/orders/7', '/orders/7', '/seats/typescript/ann'],

@@ -57,6 +57,18 @@ async function read(node: ClusterNode, request: Partial<proto.ReadRequest>): Pro
   }
 }
 
+/** An append on the condition that there is no event that a hostile glob selects. */
+async function appendUnless(node: ClusterNode): Promise<void> {
+  const client = node.connect();
+  const conditions = [{ globs: [HOSTILE_GLOB], exclude: [], types: [], after: '' }];
+  try {
+    const request = { stream: '', events: [newEvent({ namespace: '/one' })], packed: undefined, producer: undefined };
+    await client.unary('append', { ...request, conditions }, { timeoutMs: CALL_TIMEOUT_MS });
+  } finally {
+    client.close();
+  }
+}
+
 async function list(node: ClusterNode, glob: string): Promise<void> {
   const client = new RpcClient(proto.NamespaceServiceDefinition, node.address);
   try {
@@ -132,6 +144,7 @@ const CALLS: readonly (readonly [name: string, (node: ClusterNode) => Promise<un
   ['the last of what matches nothing', (node) => times(READERS, () => read(node, { glob: '/none*/x', last: 5 }))],
   ['a hostile glob', (node) => times(3, () => read(node, { glob: HOSTILE_GLOB }))],
   ['a hostile glob backwards', (node) => times(2, () => read(node, { glob: HOSTILE_GLOB, backwards: true }))],
+  ['appends with a hostile condition', (node) => times(3, () => appendUnless(node))],
   ['tails', (node) => times(READERS, () => read(node, { glob: '/small/1', tail: true, sinceMs: 1 }))],
   ['lists of namespaces', (node) => times(READERS, () => list(node, ''))],
   ['a list by a hostile glob', (node) => list(node, HOSTILE_GLOB)],

@@ -139,3 +139,54 @@ test(
     assert.match(String(Reflect.get(warnings[0] ?? {}, 'detail')), /^Error: a mistake/);
   }),
 );
+
+test(
+  'what onFailure throws ends the member with just that, and its event comes again',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const group = await groupOf(cluster, 1);
+    await assert.rejects(group.run('no function' as unknown as () => void), { code: 'INVALID_ARGUMENT' });
+    const mistake = new RangeError('mine');
+    const fail = (): never => {
+      throw mistake;
+    };
+    await assert.rejects(group.run(fail, { onFailure: fail }), (error) => error === mistake);
+    for await (const { attempt } of group) {
+      // It may have come to the member once more before that had left.
+      assert.ok(attempt > 1);
+      break;
+    }
+  }),
+);
+
+test(
+  'a group that retention has overtaken counts what it skipped, and a reset reaches the member that works',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client();
+    const group = client.group('slow');
+    await group.create();
+    for (let at = 1; at <= 20; at++) await client.produce({ namespace: '/a', data: String(at) });
+    await client.setStream({ maxEvents: 3 });
+    await until('the others are given up', async () => (await client.stream()).events === 3);
+    const stop = new AbortController();
+    const seen: string[] = [];
+    const member = group.run(({ event }) => seen.push(event.text()), { signal: stop.signal });
+    await until('the group is done', async () => (await group.info()).lag === 0);
+    assert.deepEqual([seen, (await group.info()).skipped], [['18', '19', '20'], 17]);
+    await group.reset({ after: '18.1' });
+    await until('the group is done again', async () => (await group.info()).lag === 0);
+    stop.abort();
+    await member;
+    assert.deepEqual(seen.slice(3), ['19', '20']);
+  }),
+);
+
+test(
+  'a handler that ends its member at once has its event acknowledged',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client();
+    await client.produce({ namespace: '/a' });
+    const stop = new AbortController();
+    await client.group('once').run(() => stop.abort(), { signal: stop.signal });
+    assert.equal((await client.group('once').info()).acknowledged, 1);
+  }),
+);

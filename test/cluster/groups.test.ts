@@ -1,12 +1,10 @@
 /** Consumer groups on real nodes: every event is done once, whatever becomes of members and leaders. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
 import type { Delivery, GroupOptions } from '../../src/client/index.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import { flotilla } from '../support/command-process.js';
+import { outputOf } from '../support/docs.js';
 import { until } from '../support/until.js';
 
 const EVENTS = 2000;
@@ -170,13 +168,7 @@ test(
 test(
   'the example of docs/groups.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const doc = await readFile(new URL('../../docs/groups.md', import.meta.url), 'utf8');
-    const library = new URL('../../dist/src/client/index.js', import.meta.url).href;
-    const text = (/```js\n(.*?)```/s.exec(doc)?.[1] ?? '')
-      .replace("'flotilla/client'", `'${library}'`)
-      .replace('localhost:3000', cluster.node(1).address);
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', text]);
-    assert.equal(stdout, '42\n');
+    assert.equal(await outputOf('groups.md', 'deliveries(', cluster.node(1)), '42\n');
     assert.equal((await cluster.client().group('billing').info()).acknowledged, 2);
   }),
 );

@@ -63,6 +63,37 @@ test(
 );
 
 test(
+  'a node that is killed as soon as it has caught up lets in a leader that joined while it was away',
+  withCluster({ nodes: 4 }, async (cluster) => {
+    const [one, two, three, four] = [1, 2, 3, 4].map((actor) => cluster.node(actor));
+    assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
+    const founders = [one, two, three];
+    for (const node of founders) node.peers = founders.map(({ address }) => address);
+    four.peers = [one.address];
+    for (const node of founders) node.start();
+    await cluster.ready(founders);
+    const client = cluster.client();
+    // With each further record in the log of the cluster a node notes what it knew to be committed.
+    for (const name of ['one', 'two']) await client.createStream(name);
+    await two.kill('SIGKILL');
+    await joins(cluster, four);
+    two.start();
+    await until('node 2 knows node 4', async () =>
+      (await two.clusterStatus().catch(() => undefined))?.nodes.some(({ actorId }) => actorId === 4),
+    );
+    // Its log has node 4 now. That this is committed it was told afterwards, and has noted nowhere.
+    await two.kill('SIGKILL');
+    // Who leads the cluster's group hands that over with the stream, so it is node 4's in the end, whoever had it.
+    for (const next of [1, 3, 4])
+      await until(`node ${next} leads`, async () => {
+        return (await client.transferLeadership(next).catch(() => undefined)) === next;
+      });
+    two.start();
+    await cluster.ready([two]);
+  }),
+);
+
+test(
   'a member is not removed where the others could not go on, and once it is, it can not come back with its data',
   withReadyCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];

@@ -35,6 +35,8 @@ describe('two of three are killed', { concurrency: true }, () => {
             assert.equal(outcome.code, 'NO_LEADER', outcome.message);
           }
           await readsGoOn(cluster, alone, client);
+          const removal = cluster.client({ hosts: alone.address, timeoutMs: 5000 }).removeMember(others[0]?.actor ?? 0);
+          await assert.rejects(removal, { code: 'NO_LEADER' });
           const health = await alone.readiness();
           assert.equal(health?.status, 503);
           for (const { actor, address } of others)

@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import type { FlotillaClient, Producer } from '../../src/client/index.js';
 import { AnswerDropper } from '../support/answer-dropper.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import { startFlotilla } from '../support/command-process.js';
+import { outputOf } from '../support/docs.js';
 import { RecordedProducers } from '../support/recorded-producers.js';
 import { until } from '../support/until.js';
 
@@ -154,16 +152,12 @@ test(
 test(
   'the example of docs/producing.md may be run again and again',
   withReadyCluster({}, async (cluster) => {
-    const doc = await readFile(new URL('../../docs/producing.md', import.meta.url), 'utf8');
-    const program = /```js\n(.*?)```/s.exec(doc)?.[1] ?? '';
-    const library = new URL('../../dist/src/client/index.js', import.meta.url).href;
-    const text = program
-      .replace("'flotilla/client'", `'${library}'`)
-      .replace('localhost:3000', cluster.node(3).address);
-    for (let run = 1; run <= 2; run++) {
-      const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', text]);
-      assert.equal(stdout, '3 batches are there\n', `run ${run}`);
-    }
+    for (let run = 1; run <= 2; run++)
+      assert.equal(
+        await outputOf('producing.md', 'openProducer', cluster.node(3)),
+        '3 batches are there\n',
+        `run ${run}`,
+      );
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ data }) => data),
       ['first', 'second', 'third'],

@@ -143,7 +143,7 @@ test(
     const run = (...args: string[]) => flotilla(['-H', cluster.running[0]?.address ?? '', ...args]);
     const produced = await run('produce', '-n', '/orders/x', '-d', '{"total":1}', '-d', 'x');
     assert.equal(produced.code, 0);
-    assert.match(produced.stderr, /1 of them break a schema, and are dead letters: consume/);
+    assert.match(produced.stderr, /1 of them are dead letters: consume/);
     assert.doesNotMatch((await run('stream', 'set', '--no-dead-letter')).stdout, /dead letters/);
     assert.match((await run('produce', '-n', '/orders/x', '-d', 'x')).stderr, /SCHEMA_VIOLATION/);
   }),

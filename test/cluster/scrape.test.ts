@@ -9,7 +9,8 @@ const EVENTS = 50;
 /** What an operator's dashboards and alerts stand on. */
 const FAMILIES: Readonly<Record<string, 'counter' | 'gauge' | 'histogram'>> = {
   flotilla_raft_term: 'gauge',
-  flotilla_raft_role: 'gauge',
+  flotilla_raft_is_leader: 'gauge',
+  flotilla_streams: 'gauge',
   flotilla_raft_elections_started_total: 'counter',
   flotilla_raft_elections_won_total: 'counter',
   flotilla_raft_commit_index: 'gauge',
@@ -38,15 +39,17 @@ test(
     for (const { node, scrape } of scrapes) {
       for (const [name, kind] of Object.entries(FAMILIES)) assert.equal(scrape.kinds.get(name), kind, name);
       const value = (sample: string): number => scrape.value(sample);
-      assert.equal(value('flotilla_raft_role{role="leader"}'), node === leader ? 1 : 0);
-      assert.equal(value('flotilla_raft_role{role="follower"}'), node === leader ? 0 : 1);
-      assert.equal(value('flotilla_raft_term'), Number((await leader.status())?.term));
-      assert.equal(value('flotilla_raft_leader_known'), 1);
+      const ofDefault = (name: string): number => value(`${name}{stream="default"}`);
+      assert.equal(ofDefault('flotilla_raft_is_leader'), node === leader ? 1 : 0);
+      assert.equal(value('flotilla_streams{role="leader"}') + value('flotilla_streams{role="follower"}'), 1);
+      assert.equal(value('flotilla_streams_without_leader'), 0);
+      assert.equal(ofDefault('flotilla_raft_term'), Number((await leader.status())?.term));
+      assert.equal(ofDefault('flotilla_raft_leader_known'), 1);
       assert.equal(value('flotilla_events_in_total'), EVENTS, 'each node counts what it took in itself');
       assert.ok(value('flotilla_events_in_bytes_total') > EVENTS * 10);
       assert.ok(value('flotilla_events_out_total') >= EVENTS);
-      assert.ok(value('flotilla_raft_commit_index') >= 1);
-      assert.equal(value('flotilla_raft_applied_index'), value('flotilla_raft_commit_index'));
+      assert.ok(ofDefault('flotilla_raft_commit_index') >= 1);
+      assert.equal(ofDefault('flotilla_raft_applied_index'), ofDefault('flotilla_raft_commit_index'));
       assert.ok(value('flotilla_persist_duration_seconds_count') >= 1);
       assert.ok(value('flotilla_persist_duration_seconds_sum') < 60, 'seconds');
       assert.equal(value('flotilla_read_streams'), 0);
@@ -61,7 +64,7 @@ test(
     assert.ok(ofLeader.value('flotilla_append_duration_seconds_count') >= 3);
     for (const { node } of scrapes) {
       if (node !== leader)
-        assert.equal(ofLeader.value(`flotilla_raft_replication_lag_entries{peer="${node.actor}"}`), 0);
+        assert.equal(ofLeader.value(`flotilla_raft_replication_lag_entries{stream="default",peer="${node.actor}"}`), 0);
     }
     assert.ok(scrapes.reduce((sum, { scrape }) => sum + scrape.value('flotilla_raft_elections_won_total'), 0) >= 1);
   }),

@@ -1,17 +1,9 @@
 /** Streams on real nodes: made, written, read and deleted at any of them, also where one was away. */
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { type Cluster, withReadyCluster } from '../support/cluster.js';
-import type { ClusterNode } from '../support/cluster-node.js';
+import { withReadyCluster } from '../support/cluster.js';
 import { until } from '../support/until.js';
-
-/** The Raft groups on a node's disk. */
-function groupsOn({ dataDir }: Cluster, { actor }: ClusterNode): string[] {
-  return readdirSync(join(dataDir, `node-${actor}`, 'groups')).sort((a, b) => Number(a) - Number(b));
-}
 
 async function textsIn(client: FlotillaClient): Promise<string[]> {
   const texts: string[] = [];
@@ -62,7 +54,7 @@ test(
       await assert.rejects(there.produce({ namespace: '/late' }), { code: 'NOT_FOUND' });
       await assert.rejects(textsIn(there), { code: 'NOT_FOUND' });
       await until(`the groups of node ${node.actor} are those of the cluster`, () =>
-        groupsOn(cluster, node).every((group) => group === '0' || group === '1'),
+        node.storedGroups().every((group) => group === '0' || group === '1'),
       );
     }
     await assert.rejects(client.deleteStream('orders'), { code: 'NOT_FOUND' });
@@ -91,12 +83,12 @@ test(
     assert.deepEqual(await textsIn(there), ['second']);
     assert.equal((await there.stream()).incarnation, second.incarnation);
     assert.deepEqual(await there.streams(), await client.streams());
-    await until('its groups are those of the others', () => groupsOn(cluster, away).join() === '0,1,3');
+    await until('its groups are those of the others', () => away.storedGroups().join() === '0,1,3');
   }),
 );
 
 test(
-  'in a cluster of five each stream is on some nodes: the others say where, and a member that leaves is replaced',
+  'in a cluster of five each stream is on some nodes, any node takes its events, and a member that leaves is replaced',
   withReadyCluster({ nodes: 5 }, async (cluster) => {
     const client = cluster.client();
     const names = ['a', 'b', 'c'];

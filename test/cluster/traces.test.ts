@@ -1,14 +1,13 @@
 /** What an event caused, told by real nodes: after everything that happens to them, and by way of every door. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
 import type { FlotillaClient, Receipt } from '../../src/client/index.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import type { ClusterNode } from '../support/cluster-node.js';
 import { flotilla } from '../support/command-process.js';
+import { outputOf } from '../support/docs.js';
 import { until } from '../support/until.js';
 
 /** Some megabytes of events that nothing caused: segments are sealed behind them. */
@@ -124,13 +123,7 @@ test(
 test(
   'the example of docs/reading.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const doc = readFileSync(new URL('../../docs/reading.md', import.meta.url), 'utf8');
-    const library = new URL('../../dist/src/client/index.js', import.meta.url).href;
-    const program = [...doc.matchAll(/```js\n(.*?)```/gs)].find(([block]) => block.includes('trace('))?.[1] ?? '';
-    const text = program
-      .replace("'flotilla/client'", `'${library}'`)
-      .replace('localhost:3000', cluster.node(1).address);
-    const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', text]);
-    assert.equal(stdout, "[ '/payments/42', '/mails/42' ]\n");
+    const output = await outputOf('reading.md', 'trace(', cluster.node(1));
+    assert.equal(output, "[ '/payments/42', '/mails/42' ]\n");
   }),
 );

@@ -152,7 +152,12 @@ const statusRows = v.array(
     commitIndex: v.pipe(v.number(), v.integer()),
     lastIndex: v.pipe(v.number(), v.integer()),
     lag: v.pipe(v.number(), v.integer()),
+    streams: v.literal(1),
+    ledStreams: v.picklist([0, 1]),
+    leaderlessStreams: v.literal(0),
     reachable: v.literal(true),
+    drained: v.literal(false),
+    away: v.literal(false),
   }),
 );
 

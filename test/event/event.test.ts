@@ -38,7 +38,7 @@ describe('new event', () => {
   for (const [what, parts] of taken) test(`may have ${what}`, () => checkNewEvent(event(parts), limits, 'events[0]'));
 
   const refused: readonly (readonly [what: string, parts: Partial<NewEvent>, code: string, message: RegExp])[] = [
-    ['a bad namespace', { namespace: '' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
+    ['a bad namespace', { namespace: ' ' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
     ['a system namespace', { namespace: '/$x' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
     [
       'a byte of data too many',

@@ -23,6 +23,8 @@ const stateOf = (...members: ClusterMember[]): ClusterState => ({
   members,
   vouchers: [],
   streams: [],
+  apiKeys: [],
+  users: [],
   nextGroup: groupId(1),
 });
 const votersOf = (...members: Member[]): Membership => ({

@@ -4,8 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, seededRandom } from '../../src/base/index.js';
+import { actorId, FlotillaError, groupId, LIMITS, seededRandom } from '../../src/base/index.js';
 import type { Cluster } from '../../src/cluster/index.js';
+import type { Proposed } from '../../src/machine/index.js';
+import { packBody } from '../../src/wire/index.js';
+import { type Fate, fateOf } from '../support/group-parts.js';
 import { TestCluster } from '../support/test-cluster.js';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 20);
@@ -109,4 +112,36 @@ test(`${SEEDS} histories of streams that come and go among crashes end as the ca
   }
   context.diagnostic(JSON.stringify(total));
   assert.ok(total.made > 5 * SEEDS && total.deleted > 2 * SEEDS && total.crashes > 5 * SEEDS, JSON.stringify(total));
+});
+
+test('a stream that is made for one writer takes events of nobody else, from its first moment on', async () => {
+  const cluster = new TestCluster({ reconciles: true });
+  const { cluster: leader, streams } = cluster.node(1);
+  await cluster.advanceUntil('it leads the cluster', 5000, () => leader.group.role === 'leader', 1);
+  const validation = { schemas: [], writer: 'books' };
+  const created = {
+    name: 'ledger',
+    incarnation: 'b'.repeat(32),
+    replicas: 3,
+    away: [],
+    initialSettings: { validation },
+  };
+  const making = leader.createStream(created);
+  const fates: Fate<Proposed>[] = [];
+  const batch = packBody([{ namespace: '/a', data: Buffer.from('x') }]);
+  const group = groupId(2);
+  while (streams.get(group)?.state.settings === undefined) {
+    for (const node of cluster.nodes.values()) {
+      const stream = node.streams.get(group);
+      if (stream !== undefined) fates.push(fateOf(stream.submit(batch)));
+    }
+    // Messages take their time, so that something comes in between any two of them.
+    cluster.holds = () => true;
+    await cluster.advance(1);
+    cluster.deliver();
+  }
+  await cluster.advance(LIMITS.outcomeWaitMs);
+  await making;
+  const codes = new Set(fates.map(({ code, state }) => code ?? state));
+  assert.ok(codes.has('NOT_READY') && !codes.has('resolved'), [...codes].join());
 });

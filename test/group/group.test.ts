@@ -16,6 +16,7 @@ import {
   viewOf,
   writeUint64,
 } from '../../src/base/index.js';
+import { Campaigns } from '../../src/group/campaigns.js';
 import { CacheBudget, Deadlines, Group } from '../../src/group/index.js';
 import type {
   Admission,
@@ -168,6 +169,7 @@ class SumCluster {
       activeVersion: { current: 1 },
       clocks: { toleranceMs: LIMITS.clockToleranceMs, readingOf: () => undefined, steadyMs: () => 0 },
       deadlines: new Deadlines(clock, 50),
+      campaigns: new Campaigns(),
       random: () => (drawn++ % 10) / 10,
       onFatal: (error: unknown) => assert.fail(String(error)),
     };

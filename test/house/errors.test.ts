@@ -35,7 +35,7 @@ for (const [code, row] of Object.entries(ERRORS)) {
     assert.ok(GRPC_STATUSES.has(row.grpc), row.grpc);
     assert.ok(row.http >= 400 && row.http < 600, String(row.http));
     // 2 is the command line's own, 130 an interrupted produce's.
-    assert.ok([1, 3, 4].includes(row.exit), String(row.exit));
+    assert.ok([1, 3, 4, 5].includes(row.exit), String(row.exit));
     assert.match(row.meaning, /^[A-Z].*\.$/);
     assert.ok(!row.meaning.includes('|'), 'a | would break the table');
   });

@@ -7,7 +7,6 @@
 export const LONG_FILES: Readonly<Record<string, number>> = {
   'test/contract/storage.test.ts': 406,
   'test/event/glob.test.ts': 404,
-  'test/node/config.test.ts': 407,
 };
 
 /** Classes that are given more collaborators than others, with their number. */

@@ -12,6 +12,8 @@ const note = (_fields: Record<string, unknown>, message: string): void => {
 };
 const logger = { debug: note, info: note, warn: note, error: note };
 
+const CONNECTIONS = 200;
+
 async function start(options: Partial<HttpServerOptions> = {}): Promise<number> {
   const server = new HttpServer({
     readiness: () => ({ ready: true, reasons: [] }),
@@ -50,6 +52,18 @@ async function received(socket: Socket): Promise<string> {
 }
 
 describe('HTTP server', () => {
+  it('/readyz has its warnings for those alone who may read the metrics', async () => {
+    const requireMonitor = (authorization: string | undefined): void => {
+      if (authorization !== 'Bearer good') throw new FlotillaError('UNAUTHENTICATED', 'no key');
+    };
+    const health = { ready: true, reasons: [], warnings: ['no leader is known of these streams: secret'] };
+    const port = await start({ readiness: () => health, requireMonitor });
+    const { warnings: _, ...probed } = health;
+    assert.deepEqual(await (await get(port, '/readyz')).json(), probed);
+    const headers = { authorization: 'Bearer good' };
+    assert.deepEqual(await (await get(port, '/readyz', { headers })).json(), health);
+  });
+
   it('/livez and /healthz are 200 while the process runs, ready or not', async () => {
     const port = await start({ readiness: () => ({ ready: false, reasons: ['No leader is known.'] }) });
     for (const path of ['/livez', '/healthz', '/livez?verbose']) {
@@ -152,9 +166,9 @@ describe('HTTP server', () => {
   });
 
   it('above the limit the connection goes that was silent for longest, and the newcomer is served', async () => {
-    const port = await start();
+    const port = await start({ connections: CONNECTIONS });
     const sockets: Socket[] = [];
-    for (let at = 0; at < LIMITS.httpConnections; at++) {
+    for (let at = 0; at < CONNECTIONS; at++) {
       const socket = connect(port, '127.0.0.1');
       await once(socket, 'connect');
       // Each is alive, and none of them ever gets to the end of its headers.
@@ -181,6 +195,7 @@ describe('HTTP server', () => {
       arrived = resolve;
     });
     const port = await start({
+      connections: CONNECTIONS,
       exposition: async () => {
         arrived();
         await asked;
@@ -196,7 +211,7 @@ describe('HTTP server', () => {
       flood.push(socket);
     };
     let flooding = true;
-    for (let at = 0; at < 2 * LIMITS.httpConnections; at++) more();
+    for (let at = 0; at < 2 * CONNECTIONS; at++) more();
     for (let probe = 0; probe < 20; probe++) {
       assert.match(
         await raw(port, 'GET /readyz HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n'),

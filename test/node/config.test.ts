@@ -2,47 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
 import { LIMITS } from '../../src/base/index.js';
-import {
-  type ConfigInput,
-  environmentName,
-  formatAddress,
-  OPTION_NAMES,
-  optionOf,
-  resolveConfig,
-  type ServerConfig,
-} from '../../src/node/config/index.js';
+import { environmentName, OPTION_NAMES, optionOf } from '../../src/node/config/index.js';
 import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.js';
-
-type Given = Partial<ConfigInput> & { readonly file?: string };
-
-async function resolved({ file, ...given }: Given): Promise<ServerConfig> {
-  const resolution = await attempt({ ...given, ...(file === undefined ? {} : { file }) });
-  assert.ok('config' in resolution, JSON.stringify(resolution));
-  return resolution.config;
-}
-
-async function problems(given: Given): Promise<readonly string[]> {
-  const resolution = await attempt(given);
-  assert.ok('problems' in resolution, JSON.stringify(resolution));
-  return resolution.problems;
-}
-
-function attempt({ flags = {}, env = {}, readFile, file }: Given) {
-  return resolveConfig({
-    flags: file === undefined ? flags : { ...flags, config: 'f.yaml' },
-    env,
-    readFile: readFile ?? (() => file ?? ''),
-  });
-}
-
-/** One problem, which contains each of the words. */
-async function refused(given: Given, ...words: string[]): Promise<void> {
-  const found = await problems(given);
-  assert.equal(found.length, 1, JSON.stringify(found));
-  for (const word of words) assert.ok(found[0]?.includes(word), `${JSON.stringify(word)} is missing in: ${found[0]}`);
-}
+import { problems, refused, resolved } from '../support/configuration.js';
 
 describe('configuration: defaults', () => {
   it('are those of the contract', async () => {
@@ -53,10 +16,18 @@ describe('configuration: defaults', () => {
       advertise: { host: '127.0.0.1', port: 3000 },
       httpPort: 4000,
       insecure: false,
+      clusterKeys: [],
+      ownCertificate: undefined,
+      maxTokenAgeMs: 86_400_000,
+      rateLimits: [],
+      metricsPublic: false,
+      corsOrigins: [],
+      webhookNetworks: [],
       peerAddresses: [],
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
       watchdogTimeoutMs: 10_000,
+      replaceAfterMs: 600_000,
       dataDirectory: resolve('.flotilla'),
       cacheBytes: 64 * 1024 * 1024,
       // An eighth of the cache, which is less than 64 MiB.
@@ -66,6 +37,7 @@ describe('configuration: defaults', () => {
       eventDataBytes: 1024 * 1024,
       logLevels: { default: 'info', modules: {} },
       logDestination: { kind: 'stdout' },
+      statusLog: undefined,
       warnings: [],
     });
   });
@@ -95,6 +67,13 @@ describe('configuration: sources', () => {
 
   it('an empty variable is none', async () => {
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_PORT: '' } })).port, 3000);
+  });
+
+  it('rate limits of the environment are those of the command line, though both have commas', async () => {
+    const written = 'append=10/s,20/s:global';
+    const { rateLimits } = await resolved({ env: { FLOTILLA_SERVER_RATE_LIMIT: written } });
+    assert.equal(rateLimits.length, 2);
+    assert.deepEqual((await resolved({ flags: { 'rate-limit': [written] } })).rateLimits, rateLimits);
   });
 
   it('repeatable options are lists: repeated flags, comma lists, YAML lists or one word', async () => {
@@ -236,12 +215,11 @@ describe('configuration: values', () => {
       await refused({ flags: { 'election-timeout': text } }, '--election-timeout');
   });
 
-  it('the watchdog has a time-out of at least a second, and 0 turns it off', async () => {
-    assert.equal((await resolved({ flags: { 'watchdog-timeout': '1m' } })).watchdogTimeoutMs, 60_000);
-    for (const off of ['0', '0s'])
-      assert.equal((await resolved({ env: { FLOTILLA_SERVER_WATCHDOG_TIMEOUT: off } })).watchdogTimeoutMs, undefined);
-    await refused({ flags: { 'watchdog-timeout': '999ms' } }, '--watchdog-timeout', 'from 1000ms');
-    await refused({ flags: { 'watchdog-timeout': '10' } }, '--watchdog-timeout', 'a duration with its unit');
+  it('the watchdog and the replacing of members need at least a second, and 0 turns them off', async () => {
+    const off = await resolved({ env: { FLOTILLA_SERVER_WATCHDOG_TIMEOUT: '0' }, flags: { 'replace-after': '0s' } });
+    assert.deepEqual([off.watchdogTimeoutMs, off.replaceAfterMs], [undefined, undefined]);
+    for (const option of ['watchdog-timeout', 'replace-after'])
+      await refused({ flags: { [option]: '999ms' } }, `--${option}`, 'from 1000ms');
   });
 
   it('an actor id is 1 to 65535', async () => {
@@ -265,6 +243,14 @@ describe('configuration: values', () => {
     await refused({ flags: { port: '64536' } }, '--port', '--http-port');
     assert.equal((await resolved({ flags: { port: '64536', 'http-port': '0' } })).httpPort, undefined);
     await refused({ flags: { port: '4000', 'http-port': '4000' } }, '--http-port', 'gRPC');
+  });
+
+  it('an origin is written as browsers send it', async () => {
+    const written = ['https://shop.example', 'HTTP://Localhost:80/', 'http://[::1]:8080', 'app://x'];
+    const expected = ['https://shop.example', 'http://localhost', 'http://[::1]:8080', 'app://x'];
+    assert.deepEqual((await resolved({ flags: { 'cors-origin': written } })).corsOrigins, expected);
+    for (const text of ['*', 'null', 'https://*.example', 'shop.example', 'shop.example:443', 'https://a.example/b'])
+      await refused({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'no origin');
   });
 
   it('log settings are levels and module=level; the last one for a module holds', async () => {
@@ -293,92 +279,6 @@ describe('configuration: values', () => {
   });
 });
 
-describe('configuration: addresses', () => {
-  const peers = (...list: string[]) => ({ flags: { 'actor-id': '1', 'peer-addr': list } });
-
-  for (const [text, why] of [
-    ['', 'no port'],
-    ['localhost', 'no port'],
-    ['localhost:', 'no port; it must'],
-    [':3000', 'host is missing'],
-    ['localhost:0', '1 to 65535'],
-    ['localhost:65536', '1 to 65535'],
-    ['localhost:30x', '1 to 65535'],
-    ['::1:3000', 'in brackets'],
-    ['[::1]', 'no port'],
-    ['[x]:3000', 'IPv6'],
-    ['[127.0.0.1]:3000', 'IPv6'],
-    ['127.0.0.256:3000', 'IPv4'],
-    ['http://a:3000', 'brackets'],
-    ['a:1,b:2', 'brackets'],
-    ['a b:1', 'no host name'],
-    ['-a:1', 'no host name'],
-  ] as const) {
-    it(`${JSON.stringify(text)} is refused as a peer`, async () => {
-      await refused(peers(text), '--peer-addr', why);
-    });
-  }
-
-  it('names, IPv4 and IPv6 in brackets are peers', async () => {
-    const list = ['localhost:3001', '10.0.0.1:3000', '[::1]:3002', 'node-2.example.org:65535', 'my_node:1'];
-    assert.deepEqual((await resolved(peers(...list))).peerAddresses, list);
-  });
-
-  it('a formatted address reads as itself', async () => {
-    await fc.assert(
-      fc.asyncProperty(
-        fc.oneof(fc.domain(), fc.ipV4(), fc.ipV6()),
-        fc.integer({ min: 1, max: 65535 }),
-        async (host, port) => {
-          const text = formatAddress({ host, port });
-          assert.deepEqual((await resolved(peers(text))).peerAddresses, [text]);
-        },
-      ),
-      { numRuns: 200 },
-    );
-  });
-
-  it('there may be 64 of them', async () => {
-    await refused(peers(...Array.from({ length: 65 }, (_, index) => `n${index}:1`)), '--peer-addr', '64');
-  });
-
-  it('peers need an actor id', async () => {
-    await refused({ flags: { 'peer-addr': ['a:1'] } }, '--peer-addr', '--actor-id');
-    assert.equal((await resolved({ env: { FLOTILLA_SERVER_PEER_ADDR: 'a:1' }, file: 'actor-id: 3' })).actor, 3);
-  });
-
-  it('loopback needs no --insecure; anything else does', async () => {
-    for (const host of ['127.0.0.1', '127.9.9.9', 'localhost', '::1', '[::1]']) await resolved({ flags: { host } });
-    for (const host of ['10.0.0.1', 'node1', '::2', '127.evil.example']) {
-      await refused({ flags: { host } }, '--host', '--insecure');
-      await resolved({ flags: { host, insecure: true } });
-    }
-  });
-
-  it('a wildcard needs an address for others', async () => {
-    for (const host of ['0.0.0.0', '::', '[::]', '0:0::0']) {
-      await refused({ flags: { host, insecure: true } }, '--host', '--advertise');
-      await refused({ flags: { host, insecure: true, advertise: '0.0.0.0:1' } }, '--advertise');
-      const { advertise } = await resolved({ flags: { host, insecure: true, advertise: 'node1:3000' } });
-      assert.deepEqual(advertise, { host: 'node1', port: 3000 });
-    }
-  });
-
-  it('others are told host and port, where nothing else is said', async () => {
-    assert.deepEqual((await resolved({ flags: { host: '[::1]', port: '3005' } })).advertise, {
-      host: '::1',
-      port: 3005,
-    });
-  });
-
-  it('a peer elsewhere that is told a loopback address is warned of', async () => {
-    const { warnings } = await resolved(peers('node2:3000'));
-    assert.equal(warnings.length, 1);
-    assert.match(warnings[0] ?? '', /node2:3000.*127\.0\.0\.1:3000/);
-    assert.deepEqual((await resolved(peers('127.0.0.1:3001', 'localhost:3002'))).warnings, []);
-  });
-});
-
 describe('configuration: election', () => {
   it('an election time-out holds at least two heartbeats', async () => {
     await refused({ flags: { 'heartbeat-interval': '600ms' } }, '--election-timeout', '--heartbeat-interval', '600ms');
@@ -390,18 +290,5 @@ describe('configuration: election', () => {
       (await resolved({ flags: { 'election-timeout': '100ms', 'heartbeat-interval': '50ms' } })).heartbeatIntervalMs,
       50,
     );
-  });
-});
-
-describe('docs/operating.md', () => {
-  it('lists every supported option with its flag, default and meaning', () => {
-    const page = readFileSync(new URL('../../docs/operating.md', import.meta.url), 'utf8');
-    const rows = page.split('\n').filter((line) => /^\| `(-.|--)/.test(line));
-    const expected = OPTION_NAMES.map((name) => {
-      const { short, argument = '', defaultInWords, default: shown = defaultInWords, summary } = optionOf(name);
-      const flag = `${short === undefined ? '' : `-${short}, `}--${name} ${argument.replace('|', ' or ')}`.trimEnd();
-      return `| \`${flag}\` | ${shown === undefined ? '' : `\`${shown}\``} | ${summary} |`;
-    });
-    assert.deepEqual(rows, expected);
   });
 });

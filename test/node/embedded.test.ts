@@ -51,7 +51,7 @@ test('a program that embeds a node appends and reads without a socket', async (c
   for await (const page of service.streams.namespaces(PROGRAM, { stream: '' }, signal))
     for (const { namespace, count } of page) namespaces.push(`${namespace} ${count}`);
   assert.deepEqual(namespaces, ['/a 2', '/b 1']);
-  assert.equal((await service.streams.show(PROGRAM, '')).events, 3);
+  assert.equal((await service.streams.show(PROGRAM, { stream: '' })).events, 3);
   assert.deepEqual(
     (await service.cluster.status(PROGRAM)).nodes.map(({ role }) => role),
     ['leader'],

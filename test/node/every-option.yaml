@@ -4,6 +4,9 @@ host: 0.0.0.0
 advertise: node1:3000
 http-port: 0
 insecure: true
+rate-limit:
+  - append=10000/s,1000000/s:global
+  - admin=10/m
 actor-id: 1
 peer-addr:
   - node2:3000
@@ -11,6 +14,7 @@ peer-addr:
 election-timeout: 2s
 heartbeat-interval: 200ms
 watchdog-timeout: 30s
+replace-after: 1h
 data-dir: /var/lib/flotilla
 max-cache-memory: 128MiB
 segment-bytes: 16MiB
@@ -20,3 +24,4 @@ log:
   - warn
   - raft=debug
 log-dest: /var/log/flotilla.log
+status-log: status

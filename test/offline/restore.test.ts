@@ -5,7 +5,8 @@ import { type TestContext, test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { BackupFolder } from '../../src/offline/backup-folder.js';
-import { type Restored, type RestorePoint, restoreFrom } from '../../src/offline/restore.js';
+import { type RestoredLog, restoreFrom } from '../../src/offline/restore.js';
+import type { RestorePoint } from '../../src/offline/restore-point.js';
 import type { Disk } from '../../src/storage/disk/disk.js';
 import { incarnationOf } from '../../src/stream/index.js';
 import { batchesOf, type LogRecord, NodeKey } from '../../src/wire/index.js';
@@ -43,8 +44,9 @@ async function restore(
   backup: string,
   dataDir: string,
   options: { point?: RestorePoint; disk?: Disk; segmentBytes?: number } = {},
-): Promise<Restored> {
-  return await restoreFrom({ ...options, backupDirectory: backup, dataDir, actor: 1 });
+): Promise<RestoredLog> {
+  const { streams } = await restoreFrom({ ...options, backupDirectory: backup, dataDir, actor: 1 });
+  return streams[0] ?? assert.fail('there is one stream');
 }
 
 /** Starts a restored node's storage, and gives back what it holds before the membership of the new cluster. */

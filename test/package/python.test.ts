@@ -1,38 +1,47 @@
 /** The protocol's files in the hands of an old generator for another language: that of Debian 12. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
-import { withReadyCluster } from '../support/cluster.js';
+import { type TestContext, test } from 'node:test';
+import { type Cluster, withReadyCluster } from '../support/cluster.js';
+import { blocksOf } from '../support/docs.js';
 import { ROOT, run } from './packed-package.js';
 
 /** One that has grpcio and grpcio-tools; on Debian the packages python3-grpcio and python3-grpc-tools. */
 const PYTHON = process.env['PYTHON'] ?? '/usr/bin/python3';
 
-const PROGRAM = `
-import sys, grpc
-from flotilla.v1 import event_pb2, event_service_pb2, event_service_pb2_grpc
-
-service = event_service_pb2_grpc.EventServiceStub(grpc.insecure_channel(sys.argv[1]))
-event = event_pb2.NewEvent(namespace='/python', data=b'hello')
-receipt = service.Append(event_service_pb2.AppendRequest(events=[event])).receipt
-for part in service.Read(event_service_pb2.ReadRequest(start_at=receipt.first_id, since_ms=1)):
-    for event in part.events.events:
-        print(event.data.decode())
-`;
+/** A folder with the generated modules and the programs of the page. */
+async function prepare(cluster: Cluster, context: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'flotilla-python-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  symlinkSync(join(ROOT, 'proto'), join(folder, 'proto'));
+  const blocks = blocksOf('other-languages.md', cluster.node(1));
+  const enter = async (line = ''): Promise<string> =>
+    (await run('/bin/sh', ['-c', line.replace('python3', PYTHON)], { cwd: folder })).stdout;
+  await enter(blocks[0]?.text.split('\n').find((line) => line.includes('protoc')));
+  for (const { language, file, text } of blocks) if (language === 'python') writeFileSync(join(folder, file), text);
+  return { folder, blocks, enter };
+}
 
 test(
-  'a program in Python produces and reads by what a generator makes of the protocol',
+  'the program of docs/other-languages.md appends, reads and is a member of a group',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
-    const folder = mkdtempSync(join(tmpdir(), 'flotilla-python-'));
-    context.after(() => rmSync(folder, { recursive: true, force: true }));
-    const proto = join(ROOT, 'proto');
-    const files = readdirSync(join(proto, 'flotilla/v1')).map((name) => join(proto, 'flotilla/v1', name));
-    const outputs = [`--python_out=${folder}`, `--grpc_python_out=${folder}`];
-    await run(PYTHON, ['-m', 'grpc_tools.protoc', '-I', proto, ...outputs, ...files]);
-    writeFileSync(join(folder, 'main.py'), PROGRAM);
-    const { stdout } = await run(PYTHON, [join(folder, 'main.py'), cluster.node(1).address]);
-    assert.equal(stdout, 'hello\n');
+    const { blocks, enter } = await prepare(cluster, context);
+    const [command, ...lines] = blocks[2]?.text.split('\n') ?? [];
+    assert.equal(await enter(command?.replace('$ ', '')), lines.join('\n'));
+  }),
+);
+
+test(
+  'its other program appends and reads over TLS, with an API key',
+  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+    const { folder, enter } = await prepare(cluster, context);
+    const { ca, identity } = cluster.key;
+    const permission = { actions: ['append', 'read'], streams: [], namespaces: [] } as const;
+    const { secret } = await cluster.client({ ca, identity }).access.createKey('python', [permission]);
+    writeFileSync(join(folder, 'ca.pem'), ca);
+    assert.equal(await enter(`API_KEY=${secret} python3 secured.py`), '/orders/2\n');
+    await assert.rejects(enter('API_KEY=wrong python3 secured.py'), /UNAUTHENTICATED/);
   }),
 );

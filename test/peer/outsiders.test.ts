@@ -111,7 +111,7 @@ test('nobody but a member passes a call on', async (context) => {
   const onRelay = async (): Promise<void> => void relayed++;
   const { outsider, one, two } = await attacked(context, { onRelay });
   const own = NodeKey.generate();
-  const call = { name: 'groups.delete', principal: 'root', permissions: ['manage'], request: '{}' };
+  const call = { name: 'groups.delete', principal: 'root', permissions: [], request: Buffer.alloc(0) };
   const claims = [
     { self: two, key: own },
     { self: { ...two, instance: own.instance }, key: own },
@@ -121,8 +121,8 @@ test('nobody but a member passes a call on', async (context) => {
     const stream = outsider.duplex('relay', { metadata: handshake.metadata });
     stream.onHeaders((header) => {
       handshake.takeHeaders(header);
-      void stream.send({ proof: proofBy(handshake, key)(), call, member: undefined });
-      void stream.send({ proof: undefined, call, member: undefined });
+      void stream.send({ proof: proofBy(handshake, key)(), call, said: Buffer.alloc(0) });
+      void stream.send({ proof: undefined, call, said: Buffer.alloc(0) });
     });
     await assert.rejects(
       stream.receive(() => undefined),

@@ -1,24 +1,27 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
-import type { InboundRelay } from '../../src/peer/index.js';
-import type { proto } from '../../src/wire/index.js';
+import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { pair, until } from './peer-fixture.js';
 
-const CALL: proto.RelayedCall = { name: 'open', principal: 'ann', permissions: ['append'], request: '{}' };
-const credit = (value: number): proto.ConsumeRequest => ({ request: { $case: 'credit', value } });
+const CALL: RelayedCall = {
+  name: 'open',
+  principal: 'ann',
+  permissions: [{ actions: ['append'], streams: [], namespaces: [] }],
+  request: { stream: '', metadata: new Map([['key', 'value']]), data: Buffer.from([1, 2, 3]), none: undefined },
+};
 
 test('a call that is passed on says whose it is, and is answered', async (context) => {
   const heard: unknown[] = [];
   const onRelay = async ({ from, call, send }: InboundRelay): Promise<void> => {
     heard.push({ from, call });
-    await send({ answer: '7', appliedIndex: 3, member: undefined });
+    await send({ epoch: 7 });
   };
   const { a, two } = await pair(context, { onRelay });
-  const answers: string[] = [];
+  const answers: unknown[] = [];
   for (const isLasting of [false, true])
-    await a.links.relay(two.actor, CALL, { isLasting }).receive(({ answer }) => void answers.push(answer));
-  assert.deepEqual(answers, ['7', '7']);
+    await a.links.relay(two.actor, CALL, { isLasting }).receive((answer) => void answers.push(answer));
+  assert.deepEqual(answers, [{ epoch: 7 }, { epoch: 7 }]);
   assert.deepEqual(heard, [
     { from: 1, call: CALL },
     { from: 1, call: CALL },
@@ -31,9 +34,9 @@ test('members stand side by side, and the leader hears of each that leaves', asy
   const onRelay = async ({ call, receive, send }: InboundRelay): Promise<void> => {
     const credits: number[] = [];
     said.set(call.principal, credits);
-    await receive(({ request }) => {
-      if (request?.$case === 'credit') credits.push(request.value);
-      return send({ answer: '', appliedIndex: 0, member: { response: undefined } });
+    await receive((credit) => {
+      credits.push(Number(credit));
+      return send(undefined);
     }).finally(() => gone.push(call.principal));
   };
   const { a, b, two } = await pair(context, { onRelay });
@@ -42,7 +45,7 @@ test('members stand side by side, and the leader hears of each that leaves', asy
   );
   const ends = relays.map((relay) => relay.receive(() => undefined).catch((error: unknown) => error));
   // They do not wait until they are let in.
-  for (const value of [1, 2]) for (const relay of relays) void relay.send(credit(value));
+  for (const value of [1, 2]) for (const relay of relays) void relay.send(value);
   await until(() => said.get('ann')?.length === 2 && said.get('bob')?.length === 2, 'both are heard');
   relays[0]?.cancel();
   await until(() => gone.length === 1, 'the leader has heard of it');

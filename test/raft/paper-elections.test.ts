@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, logIndex, term } from '../../src/base/index.js';
 import type { VoteRequest } from '../../src/raft/index.js';
-import { Cluster } from './cluster.js';
+import { Cluster, SETTINGS } from './cluster.js';
 
 function voteRequest(request: Partial<VoteRequest> & { term: VoteRequest['term'] }): VoteRequest {
   return {
@@ -74,7 +74,9 @@ test('§3.4 a split vote is tried again, at another time, in a later term', () =
   const cluster = new Cluster([1, 2, 3, 4]);
   cluster.campaign(1);
   cluster.campaign(2);
-  // Both pass their pre-votes; then each half of the voters hears another candidate first.
+  // Both pass their pre-votes, and don't hear each other; then each half of the voters hears another candidate first.
+  cluster.drop(1, 2);
+  cluster.drop(2, 1);
   cluster.deliver();
   cluster.deliver();
   for (const candidate of [1, 2]) cluster.persist(candidate);
@@ -87,6 +89,16 @@ test('§3.4 a split vote is tried again, at another time, in a later term', () =
   cluster.settle();
   assert.deepEqual(cluster.leaders, [1]);
   assert.equal(cluster.node(1).core.term, 2);
+});
+
+test('§3.4 two that miss the leader at the same moment do not split the votes: one of them goes on', () => {
+  const cluster = new Cluster([1, 2, 3]);
+  cluster.elect(3);
+  cluster.crash(3);
+  cluster.tick(2 * SETTINGS.electionTimeoutMs, 1, 2);
+  cluster.settle();
+  assert.deepEqual(cluster.leaders, [2]);
+  assert.equal(cluster.node(2).core.term, 2);
 });
 
 test('§3.3 a server of an older term is told so, and a leader of an older term steps down', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, logIndex, term } from '../../src/base/index.js';
 import type { VoteRequest } from '../../src/raft/index.js';
-import { SETTINGS } from './cluster.js';
+import { type Cluster, SETTINGS } from './cluster.js';
 import { quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.js';
 
 // Lost nodes
@@ -42,16 +42,80 @@ test('a leader that hears no majority of the nodes steps down soon after, and ta
   assert.equal(cluster.propose(1, 'late'), undefined);
 });
 
-test('a leader that does not hear one of two followers stays, awake', () => {
+/** Node 3 is gone, as `lose` tells node 1, which goes on with node 2 alone. */
+function quiescedWithoutOne(lose: (cluster: Cluster) => void): Cluster {
   const cluster = quiescedCluster();
   cluster.cut(3);
-  cluster.presence(1, 3, 'silent');
-  for (let passed = 0; passed < 5000; passed += 100) {
+  lose(cluster);
+  assert.ok(quiescedNodes(cluster).includes(1), 'a quorum is there');
+  return cluster;
+}
+
+function restBesides3(cluster: Cluster): void {
+  for (let rounds = 0; rounds < 3; rounds++) {
     cluster.tick(100, 1);
     cluster.settle();
   }
-  assert.equal(cluster.node(1).core.role, 'leader');
-  assert.ok(!quiescedNodes(cluster).includes(1));
+  assert.deepEqual(
+    quiescedNodes(cluster).filter((node) => node !== 3),
+    [1, 2],
+  );
+}
+
+const silent = (cluster: Cluster): void => cluster.presence(1, 3, 'silent');
+const closed = (cluster: Cluster): void => cluster.link(1, 3, 'closed');
+
+test('the loss of one of two followers does not wake the leader, which quiesces again after each write', () => {
+  for (const lose of [silent, closed]) {
+    const cluster = quiescedWithoutOne(lose);
+    cluster.tick(60_000);
+    cluster.propose(1, 'meanwhile');
+    cluster.settle();
+    restBesides3(cluster);
+    assert.equal(cluster.node(1).core.role, 'leader');
+    assert.equal(cluster.node(2).core.commitIndex, 2);
+  }
+});
+
+test('a lost follower that is there again wakes the leader, and gets what it lacks', () => {
+  for (const [lose, back] of [
+    [silent, (cluster: Cluster) => cluster.presence(1, 3, 'present')],
+    [closed, (cluster: Cluster) => cluster.link(1, 3, 'open')],
+  ] as const) {
+    const cluster = quiescedWithoutOne(lose);
+    cluster.propose(1, 'meanwhile');
+    cluster.settle();
+    restBesides3(cluster);
+    cluster.heal();
+    back(cluster);
+    assert.ok(!quiescedNodes(cluster).includes(1));
+    for (let rounds = 0; rounds < 4; rounds++) {
+      cluster.tick(100, 1);
+      cluster.settle();
+    }
+    assert.equal(cluster.node(3).core.commitIndex, 2);
+    assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
+  }
+});
+
+test('a leader that loses its last follower after the other one steps down, as one that loses both at once', () => {
+  for (const lose of [silent, closed]) {
+    const cluster = quiescedWithoutOne(lose);
+    cluster.tick(60_000);
+    cluster.cut(1);
+    cluster.link(1, 2, 'closed');
+    cluster.tick(SETTINGS.electionTimeoutMs - 100, 1);
+    assert.equal(cluster.node(1).core.role, 'leader', 'the link may open again');
+    cluster.tick(200, 1);
+    assert.equal(cluster.node(1).core.role, 'follower');
+
+    const unheard = quiescedWithoutOne(lose);
+    unheard.tick(60_000);
+    unheard.cut(1);
+    unheard.presence(1, 2, 'silent');
+    unheard.tick(100, 1);
+    assert.equal(unheard.node(1).core.role, 'follower');
+  }
 });
 
 test('a follower that comes back while the group is quiesced wakes it, deposes no leader and quiesces with it', () => {

@@ -44,7 +44,7 @@ test('without the setting no server quiesces', () => {
   assert.deepEqual(quiescedNodes(cluster), []);
 });
 
-test('followers are asked to quiesce only once entries are everywhere, links up, nodes heard, learners voters', () => {
+test('followers are asked to quiesce only once entries are everywhere, a majority is there, and all may vote', () => {
   const busy: readonly [string, (cluster: Cluster) => void][] = [
     ['an entry is on its way', (cluster) => void cluster.propose(1, 'a')],
     [
@@ -57,8 +57,13 @@ test('followers are asked to quiesce only once entries are everywhere, links up,
         cluster.heal();
       },
     ],
-    ['a link is down', (cluster) => cluster.link(1, 3, 'closed')],
-    ['a node is silent', (cluster) => cluster.presence(1, 3, 'silent')],
+    [
+      'no majority can be reached',
+      (cluster) => {
+        cluster.link(1, 2, 'closed');
+        cluster.presence(1, 3, 'silent');
+      },
+    ],
     ['the members change', (cluster) => void cluster.change(1, ['learner', 4])],
   ];
   for (const [why, begin] of busy) {

@@ -212,6 +212,7 @@ test('a server that comes back is dialled again within half a second', async (co
   const missing = (): Promise<never> => Promise.reject(new Error('not in this test'));
   second.add(proto.EventServiceDefinition, {
     append: async () => appendResponse('second'),
+    publish: missing,
     produce: missing,
     read: missing,
     get: missing,
@@ -238,6 +239,7 @@ test('localhost is reachable by name, and by its address', async (context) => {
   const missing = (): Promise<never> => Promise.reject(new Error('not in this test'));
   server.add(proto.EventServiceDefinition, {
     append: async () => appendResponse('here'),
+    publish: missing,
     produce: missing,
     read: missing,
     get: missing,

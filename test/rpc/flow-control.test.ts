@@ -6,6 +6,7 @@ import { ResponseSender, UnsentResponses } from '../../src/rpc/flow-control.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
 import { readRequest } from '../support/read-request.js';
+import { until } from '../support/until.js';
 import { readResponse, startFixture } from './rpc-fixture.js';
 
 /** A call whose connection takes what the test says. */
@@ -97,6 +98,21 @@ test('many calls whose connections take nothing hold a bound in all, and so does
     assert.equal(next.bytes, LIMITS.unsentBytesPerStream, 'what those that left had held is there at once');
     next.leave();
   }
+});
+
+test('those that wait do not all go on at once when something has been taken', async () => {
+  const unsent = new UnsentResponses(LIMITS.unsentBytes);
+  const holder = new Call(unsent);
+  holder.sender.send(LIMITS.unsentBytes)?.catch(() => undefined);
+  const calls = Array.from({ length: 300 }, () => new Call(unsent));
+  for (const call of calls) void call.fill(1 * MiB).catch(() => undefined);
+  holder.leave();
+  const held = (): number => calls.reduce((sum, call) => sum + call.bytes, 0);
+  await until('the next ones have gone on', () => held() >= LIMITS.unsentBytes);
+  await settled();
+  assert.ok(held() <= LIMITS.unsentBytes + 1 * MiB, `${held() / MiB} MiB`);
+  for (const call of calls) call.leave();
+  assert.equal(unsent.holders, 0);
 });
 
 test('what calls of one part hold is bounded there, and the rest of the whole is left to others', async () => {

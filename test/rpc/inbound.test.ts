@@ -3,16 +3,18 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { type TestContext, test } from 'node:test';
 import { deflateSync, gzipSync } from 'node:zlib';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS, unrestricted } from '../../src/base/index.js';
 import { MESSAGE_BYTES_MAX } from '../../src/rpc/index.js';
+import { ServerCertificates } from '../../src/rpc/server.js';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 import { encodeMessage, proto } from '../../src/wire/index.js';
 import { appendRequest, appendResponse, produceRequest, startFixture } from './rpc-fixture.js';
 
 const APPEND = '/flotilla.v1.EventService/Append';
 const PRODUCE = '/flotilla.v1.EventService/Produce';
 
-async function session(context: TestContext, address: string): Promise<ClientHttp2Session> {
-  const opened = connect(`http://${address}`);
+async function session(context: TestContext, address: string, ca?: string): Promise<ClientHttp2Session> {
+  const opened = ca === undefined ? connect(`http://${address}`) : connect(`https://${address}`, { ca });
   context.after(() => opened.destroy());
   await once(opened, 'connect');
   return opened;
@@ -128,6 +130,65 @@ test('requests that never end hold no more than a connection may, and keep no wh
   }
   // Those that were there first had to go.
   for (const outcome of outcomes.slice(0, count / 2)) assert.deepEqual(await outcome, ['8', 'TOO_MANY_REQUESTS']);
+});
+
+/** A server that takes everybody at the name that it gives. */
+async function startSecured(
+  context: TestContext,
+  open: readonly 'append'[] = [],
+): Promise<{ readonly ca: string; readonly address: string }> {
+  const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);
+  const ca = authority.certificate;
+  const { address } = await startFixture(
+    context,
+    { append: async ({ stream }) => appendResponse(stream) },
+    {
+      open,
+      security: {
+        certificates: new ServerCertificates([ca], authority.identify('a node', ['127.0.0.1'])),
+        authenticate: ({ authorization: name = '' }) => ({
+          ...unrestricted(name),
+          account: { kind: 'key', name, fingerprint: '' },
+        }),
+      },
+    },
+  );
+  return { ca, address };
+}
+
+test('what anybody may call is small, and ends in time', async (context) => {
+  const { ca, address } = await startSecured(context, ['append']);
+  const over = await session(context, address, ca);
+  const large = open(over, APPEND);
+  large.write(framed(Buffer.alloc(0), false, LIMITS.standardRequestBytes + 1));
+  assert.deepEqual(await ending(large), ['8', 'MESSAGE_TOO_LARGE']);
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const begun = Array.from({ length: LIMITS.callsOfNobodyPerAddress }, () => open(over, APPEND));
+  const oneMore = open(over, APPEND);
+  assert.deepEqual(await ending(oneMore), ['8', 'TOO_MANY_REQUESTS']);
+  const named = open(over, APPEND, { authorization: 'shop' });
+  named.end(framed(request));
+  assert.deepEqual(await ending(named), ['0', undefined]);
+  context.mock.timers.tick(LIMITS.logInMs);
+  await Promise.all(begun.map((stream) => ending(stream)));
+});
+
+test('a principal that floods a node ends no request of another one that comes from its address', async (context) => {
+  const { ca, address } = await startSecured(context);
+  const slow = open(await session(context, address, ca), APPEND, { authorization: 'shop' });
+  const message = framed(request);
+  slow.write(message.subarray(0, -1));
+  const part = Buffer.alloc(1024 * 1024);
+  const outcomes: Promise<unknown>[] = [];
+  for (const flood of [await session(context, address, ca), await session(context, address, ca)])
+    for (let at = 0; at < 30; at++) {
+      const stream = open(flood, APPEND, { authorization: 'flood' });
+      stream.write(framed(part, false, part.byteLength + 1));
+      outcomes.push(ending(stream));
+    }
+  assert.deepEqual(await Promise.race(outcomes), ['8', 'TOO_MANY_REQUESTS']);
+  slow.end(message.subarray(-1));
+  assert.deepEqual(await ending(slow), ['0', undefined]);
 });
 
 test('a message that is too large ends its stream behind those before it', async (context) => {

@@ -17,7 +17,7 @@ export interface Fixture {
 export async function startFixture(
   context: TestContext,
   handlers: Partial<EventHandlers> = {},
-  options: Partial<RpcServerOptions> = {},
+  { open = [], ...options }: Partial<RpcServerOptions> & { readonly open?: readonly (keyof EventHandlers)[] } = {},
 ): Promise<Fixture> {
   const internalErrors: { error: unknown; method: string }[] = [];
   const server = new RpcServer({
@@ -25,20 +25,28 @@ export async function startFixture(
     ...options,
   });
   const missing = (): Promise<never> => Promise.reject(new Error('this test has no such handler'));
-  server.add(proto.EventServiceDefinition, {
-    append: missing,
-    produce: missing,
-    read: missing,
-    get: missing,
-    openProducer: missing,
-    ...handlers,
-  });
+  server.add(
+    proto.EventServiceDefinition,
+    {
+      append: missing,
+      publish: missing,
+      produce: missing,
+      read: missing,
+      get: missing,
+      openProducer: missing,
+      ...handlers,
+    },
+    { open },
+  );
   // What a client asks before it asks for a change.
   server.add(proto.ClusterServiceDefinition, {
-    getStatus: () => Promise.resolve({ clusterId: '', actorId: 1, nodes: [], activeVersion: 1 }),
+    listMembers: () => Promise.resolve({ members: [] }),
+    getStatus: missing,
     formCluster: missing,
     removeMember: missing,
     transferLeadership: missing,
+    drainMember: missing,
+    balanceStreams: missing,
   });
   const port = await server.listen('127.0.0.1', 0);
   const address = `127.0.0.1:${port}`;

@@ -57,6 +57,7 @@ test('what is no schema, or has no bound, is refused with the place', () => {
   const refusals: readonly (readonly [unknown, RegExp])[] = [
     [7, /^at "": a schema is an object/],
     [{ properties: { a: { minLength: -1 } } }, /^at "\/properties\/a\/minLength": must be >= 0/],
+    [{ nullable: true }, /^at "\/nullable": it is no keyword of the standard/],
     [{ type: 'text' }, /^at "\/type": .*must be equal to one of the allowed values/],
     [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /^at "\/\$schema": .*another dialect/],
     [{ items: [{ type: 'string' }] }, /^at "\/items": must be object,boolean/],

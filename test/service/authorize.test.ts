@@ -1,46 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { authorize, type Caller, Service, type ServiceOptions, unrestricted } from '../../src/service/index.js';
-
-/** What is touched before the caller is known to be allowed fails the test. */
-function untouchable<Type extends object>(name: string): Type {
-  const proxy = new Proxy(() => undefined, {
-    get: (_, key) => {
-      throw new Error(`${name}.${String(key)} was looked at before the caller was known to be allowed`);
-    },
-    apply: () => {
-      throw new Error(`${name} was called before the caller was known to be allowed`);
-    },
-  });
-  UNTOUCHABLE.add(proxy);
-  return proxy as unknown as Type;
-}
-
-const UNTOUCHABLE = new Set<unknown>();
-
-function serviceOfNobody(): Service {
-  const options: Omit<ServiceOptions, 'newAllowance'> = {
-    streams: untouchable('streams'),
-    limits: { eventDataBytes: LIMITS.eventDataBytes },
-    metrics: untouchable('metrics'),
-    storage: untouchable('storage'),
-    view: untouchable('view'),
-    askNode: untouchable('askNode'),
-    relay: untouchable('relay'),
-  };
-  return new Service({ ...options, newAllowance: () => untouchable('allowance') });
-}
+import { FlotillaError } from '../../src/base/index.js';
+import { compileConditions, compileNamespaces } from '../../src/event/index.js';
+import { requireWithin } from '../../src/service/authorize.js';
+import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
+import { isUntouchable, serviceOfNobody } from '../support/untouchable.js';
 
 /** Every use case, a method or a field, of everything that a service consists of. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {
-  const { events, streams, cluster, backups, groups, channels, traces, ...others } = service;
-  // What is neither a group of use cases nor of the service's own making has to be listed here.
-  assert.deepEqual(Object.keys(others), ['leaderCalls', 'intake']);
-  return Object.entries({ events, streams, cluster, backups, groups, channels, traces }).flatMap(([group, useCases]) =>
+  const { relayedCalls: _, intake: __, ...useCaseGroups } = service;
+  return Object.entries(useCaseGroups).flatMap(([group, useCases]) =>
     [...Object.getOwnPropertyNames(Object.getPrototypeOf(useCases)), ...Object.keys(useCases)]
       .filter((name) => typeof Reflect.get(useCases, name) === 'function')
-      .filter((name) => !UNTOUCHABLE.has(Reflect.get(useCases, name)))
+      .filter((name) => !isUntouchable(Reflect.get(useCases, name)))
       .filter((name) => name !== 'constructor' && !PRIVATE.has(`${group}.${name}`))
       .map((name) => ({
         name: `${group}.${name}`,
@@ -50,7 +22,16 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
 }
 
 /** What TypeScript keeps to its class. */
-const PRIVATE: ReadonlySet<string> = new Set(['events.submit']);
+const PRIVATE: ReadonlySet<string> = new Set([
+  'access.hashed',
+  'events.submit',
+  'restores.begin',
+  'restores.finish',
+  'restores.giveUp',
+  'restores.replicated',
+  'tokens.lifetimeOf',
+  'tokens.logIn',
+]);
 
 async function outcomeOf(result: unknown): Promise<unknown> {
   const isIterable = typeof result === 'object' && result !== null && Symbol.asyncIterator in result;
@@ -62,7 +43,7 @@ async function outcomeOf(result: unknown): Promise<unknown> {
 }
 
 test('every use case refuses who may do nothing, before it looks at anything', async () => {
-  const nobody: Caller = { principal: 'nobody', permissions: new Set() };
+  const nobody: Caller = { principal: 'nobody', permissions: [] };
   const useCases = useCasesOf(serviceOfNobody());
   assert.ok(useCases.length >= 14, `${useCases.length} use cases`);
   for (const { name, run } of useCases) {
@@ -73,12 +54,32 @@ test('every use case refuses who may do nothing, before it looks at anything', a
 });
 
 test('a caller may do what its permissions name, and hears what it may not, and where', () => {
-  const reader: Caller = { principal: 'reader', permissions: new Set(['read']) };
-  authorize(reader, 'read', 'default', ['/a/**']);
+  const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
+  authorize(reader, 'read', 'default');
   authorize(unrestricted('anybody'), 'admin');
   assert.throws(() => authorize(reader, 'append', 'orders'), {
     code: 'PERMISSION_DENIED',
     message: 'reader may not append in stream "orders"',
   });
   assert.throws(() => authorize(reader, 'admin'), { message: 'reader may not admin' });
+});
+
+test('a condition may ask for nothing that its caller may not append to', () => {
+  const isAllowed = (granted: string, asked: string): boolean => {
+    const scope = { ...compileNamespaces({ globs: [granted] }), globs: [granted] };
+    try {
+      requireWithin(scope, [], compileConditions([{ globs: [asked] }]));
+      return true;
+    } catch (error) {
+      assert.equal((error as FlotillaError).code, 'PERMISSION_DENIED');
+      return false;
+    }
+  };
+  for (const asked of ['/a/1', '/a/*', '/a/**', '/a/b/[cd].x', '/a/b/**/c?'])
+    assert.ok(isAllowed('/a/**', asked), asked);
+  for (const asked of ['/a', '/ab/*', '/*/b', '/**/*', '/a/.b/*', '/a/*.b', '/a/b/**/*.c'])
+    assert.ok(!isAllowed('/a/**', asked), asked);
+  // Neither the system's namespaces nor those with a leading dot are among these.
+  for (const asked of ['/$parked/**', '/**/*', '/*.x/**']) assert.ok(!isAllowed('/**', asked), asked);
+  assert.ok(isAllowed('/*/orders/**', '/*/orders/**'));
 });

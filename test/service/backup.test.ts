@@ -4,6 +4,7 @@ import { logIndex } from '../../src/base/index.js';
 import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup.js';
 import { unrestricted } from '../../src/service/index.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
+import { callsAlone } from '../support/calls.js';
 import { type Fate, fateOf } from '../support/group-parts.js';
 import { newReading } from '../support/reading.js';
 import { batch, TestCluster } from '../support/test-cluster.js';
@@ -29,13 +30,15 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
   };
   const stream = cluster.stream(actor);
   const { storage } = cluster.node(actor);
+  const streams = {
+    find: () => stream,
+    seek: async () => stream,
+    leaderAddress: () => undefined,
+    memberAddresses: () => [],
+  };
   const backups = new BackupUseCases({
-    streams: {
-      find: () => stream,
-      seek: async () => stream,
-      leaderAddress: () => undefined,
-      memberAddresses: () => [],
-    },
+    streams,
+    calls: callsAlone(streams),
     clusterId: () => CLUSTER_ID,
     storage,
     reading: newReading(),

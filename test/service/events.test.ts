@@ -5,9 +5,9 @@ import { Allowance } from '../../src/rpc/index.js';
 import { EventUseCases } from '../../src/service/events.js';
 import { unrestricted } from '../../src/service/index.js';
 import { Intake } from '../../src/service/intake.js';
-import { LeaderCalls } from '../../src/service/leader-calls.js';
 import { Reading } from '../../src/service/reading.js';
 import { createMetrics } from '../../src/telemetry/index.js';
+import { callsAlone } from '../support/calls.js';
 import { TestCluster } from '../support/test-cluster.js';
 
 test('an append that is refused is counted by its code, however it came', async (context) => {
@@ -20,10 +20,9 @@ test('an append that is refused is counted by its code, however it came', async 
     leaderAddress: () => undefined,
     memberAddresses: () => [],
   };
-  const open = (): never => assert.fail('nothing is passed on');
   const events = new EventUseCases({
     streams,
-    leader: new LeaderCalls(streams, { open }),
+    calls: callsAlone(streams),
     metrics,
     reading: new Reading((amount) => new Allowance(amount)),
     intake: new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
@@ -33,7 +32,7 @@ test('an append that is refused is counted by its code, however it came', async 
       stream: '',
       content: { kind: 'events', events: [{ namespace, data: Buffer.alloc(1) }] },
     });
-  await assert.rejects(append(''), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(append(' '), { code: 'INVALID_ARGUMENT' });
   await assert.rejects(append('/a'), { code: 'NO_LEADER' });
   const { body } = await metrics.exposition();
   for (const code of ['INVALID_ARGUMENT', 'NO_LEADER'])

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
+import type { MemberStream } from '../../src/service/group-member.js';
 import { GroupUseCases } from '../../src/service/groups.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { Intake } from '../../src/service/intake.js';
-import { LeaderCalls } from '../../src/service/leader-calls.js';
 import type { ParkedRequest, UnparkRequest } from '../../src/service/parked-events.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
+import { callsAlone } from '../support/calls.js';
 import { newReading } from '../support/reading.js';
 import { TestCluster } from '../support/test-cluster.js';
 
@@ -30,9 +31,8 @@ class Node {
     };
     const metrics = createMetrics();
     metrics.close();
-    const leader = new LeaderCalls(streams, { open: () => assert.fail('there is no other node') });
     const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
-    this.groups = new GroupUseCases({ streams, intake, leader, reading: newReading() });
+    this.groups = new GroupUseCases({ streams, intake, calls: callsAlone(streams), reading: newReading() });
   }
 
   static async begin(): Promise<Node> {
@@ -74,8 +74,12 @@ class Node {
     const seat = await joining;
     seat.grant(1000);
     await this.cluster.settle();
-    await seat.settle({ acknowledged: [], extended: [], refused: ids.map((id) => ({ id, parkedFor: 'broken' })) });
-    await this.cluster.settle();
+    const settled = seat.settle({
+      acknowledged: [],
+      extended: [],
+      refused: ids.map((id) => ({ id, parkedFor: 'broken' })),
+    });
+    await Promise.all([settled, this.cluster.settle()]);
     seat.leave();
   }
 
@@ -176,4 +180,31 @@ test('one that goes on behind a copy gets the parked events behind it', async ()
     return ids;
   });
   assert.deepEqual(await node.parked({ afterCopyId: present(copyIds[0], 'there are three') }), ['/2', '/3']);
+});
+
+test('an event with metadata that looks like that of a parked copy is parked as any other', async () => {
+  const node = await Node.begin();
+  const metadata = new Map([['parked-parent-id', 'x']]);
+  void node.cluster.stream(1).submit(packBody([{ namespace: '/a', data: Buffer.alloc(0), metadata }]));
+  await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
+  await node.park();
+  assert.deepEqual(await node.parked(), ['/a']);
+});
+
+test('a member that reads no answers is held back', async () => {
+  const node = await Node.begin();
+  await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
+  const settlement = { requestId: '1', acknowledged: [], refused: [], extended: [], batch: undefined };
+  let taken = 0;
+  const member: MemberStream = {
+    address: '',
+    answer: ({ kind }) => (kind === 'settled' ? new Promise(() => undefined) : undefined),
+    receive: async (onRequest) => {
+      await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
+      for (; taken < 5 * LIMITS.groupMemberEvents; taken++) await onRequest({ settlement, credit: 0 });
+    },
+  };
+  await node.does(async (groups) => void groups.consume(ANYBODY, member));
+  await node.cluster.advance(100);
+  assert.equal(taken, LIMITS.groupMemberEvents);
 });

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ActorId, actorId, FlotillaError, LIMITS, present } from '../../src/base/index.js';
+import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
+import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
+import { type Calls, callsOver } from '../../src/service/calls.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import { type LeaderCall, LeaderCalls } from '../../src/service/leader-calls.js';
-import type { proto } from '../../src/wire/index.js';
+import type { LeaderCall } from '../../src/service/leader-calls.js';
 import { TestCluster } from '../support/test-cluster.js';
 
 interface Asked {
@@ -13,7 +14,7 @@ interface Asked {
 }
 
 interface Node {
-  readonly calls: LeaderCalls;
+  readonly calls: Calls;
   readonly open: LeaderCall<Asked, { readonly epoch: number }>;
   readonly epochOf: LeaderCall<Asked, { readonly epoch: number | undefined }>;
 }
@@ -21,9 +22,9 @@ interface Node {
 /** Three nodes, of which the first leads, and what their use cases pass on to each other. */
 class Nodes {
   readonly cluster = new TestCluster();
-  readonly passedOn: (proto.RelayedCall & { readonly to: ActorId })[] = [];
+  readonly passedOn: (RelayedCall & { readonly to: ActorId })[] = [];
   /** What becomes of a call on its way. */
-  carry = (call: proto.RelayedCall): proto.RelayedCall => call;
+  carry = (call: RelayedCall): RelayedCall => call;
   /** What becomes of its answer. */
   answered = (): void => undefined;
   private readonly nodes = new Map([1, 2, 3].map((actor) => [actor, this.make(actorId(actor))]));
@@ -54,15 +55,15 @@ class Nodes {
       leaderAddress: () => `node${cluster.stream(from).group.leader}:3000`,
       memberAddresses: () => [],
     };
-    const calls = new LeaderCalls(streams, { open: (to, call) => this.open(from, to, call) });
+    const calls = callsOver({ open: (to, call) => this.open(from, to, call) }, streams);
     return {
       calls,
-      open: calls.define({
+      open: calls.leader.define({
         name: 'open',
         action: 'append',
         run: async (stream, { name }) => ({ epoch: (await stream.openProducer(name)).epoch }),
       }),
-      epochOf: calls.define({
+      epochOf: calls.leader.define({
         name: 'epochOf',
         action: 'read',
         isRead: true,
@@ -71,20 +72,24 @@ class Nodes {
     };
   }
 
-  private open(from: ActorId, to: ActorId, call: proto.RelayedCall): ReturnType<Relay['open']> {
+  private open(from: ActorId, to: ActorId, call: RelayedCall): ReturnType<Relay['open']> {
     this.passedOn.push({ ...call, to });
     return {
       send: () => undefined,
       cancel: () => undefined,
-      receive: async (onResponse) => {
-        const relay = { from, call: this.carry(call), receive: () => Promise.resolve() };
-        await this.at(to).calls.answer({
-          ...relay,
-          send: (response) => {
+      receive: async (onAnswer) => {
+        const relay: InboundRelay = {
+          from,
+          call: this.carry(call),
+          signal: new AbortController().signal,
+          sentAfterMs: 0,
+          receive: () => Promise.resolve(),
+          send: (answer) => {
             this.answered();
-            return onResponse(response) ?? undefined;
+            return onAnswer(answer) ?? undefined;
           },
-        });
+        };
+        await this.at(to).calls.relayed.answer(relay);
       },
     };
   }
@@ -111,16 +116,30 @@ test('what only the leader can do is done at any node, which knows of it when it
 test('the leader asks once more whether the caller may do it, and hears who it is', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
-  const reader: Caller = { principal: 'reader', permissions: new Set(['read']) };
-  const refused = { code: 'PERMISSION_DENIED', message: 'reader may not append in stream ""' };
+  const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
+  const refused = { code: 'PERMISSION_DENIED', message: 'reader may not append in stream "default"' };
   await assert.rejects(nodes.at(2).open(reader, TILL), refused);
   assert.equal(nodes.passedOn.length, 0, 'it is refused where it comes in');
   // A node that lets through what it should not.
-  nodes.carry = (call) => ({ ...call, permissions: ['read', 'fly'], principal: 'reader' });
+  nodes.carry = (call) => ({
+    ...call,
+    permissions: [{ actions: ['read', 'fly'], streams: [], namespaces: [] }],
+    principal: 'reader',
+  });
   const outcome = await nodes.outcome(nodes.at(2).open(CALLER, TILL));
   assert.ok(outcome instanceof FlotillaError);
   assert.deepEqual({ code: outcome.code, message: outcome.message }, refused);
-  assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(reader, TILL)), {});
+  assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(reader, TILL)), { epoch: undefined });
+});
+
+test('a call that is passed on counts where it came in, and not at the leader', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(1);
+  const counted: string[] = [];
+  const meter: CallMeter = { call: (action) => counted.push(action), events: () => undefined, again: () => meter };
+  await nodes.outcome(nodes.at(2).epochOf({ ...CALLER, meter }, TILL));
+  assert.equal(nodes.passedOn.length, 1);
+  assert.deepEqual(counted, ['read']);
 });
 
 test('a call goes on once: a node that leads no more says where the leader is', async () => {
@@ -166,5 +185,5 @@ test('without a leader nothing is passed on, and a node passes on only so much a
     refused.map(({ reason }) => reason.code),
     ['TOO_MANY_REQUESTS'],
   );
-  assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), {}, 'then it does again');
+  assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), { epoch: undefined }, 'then it does again');
 });

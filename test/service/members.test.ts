@@ -80,7 +80,7 @@ test('the refusal of a removal names whom it takes, also where that is the one t
   const members = [view.self, other].sort((a, b) => a.actor - b.actor);
   const voters = members.map(({ actor }) => actor);
   const two = { ...view, groups: [{ membership: { voters, outgoing: [], learners: [], members } }] };
-  const message = new RegExp(`\\(${voters.join(', ')}\\), ${other.actor} can't be reached.*bring it back$`);
+  const message = new RegExp(`\\(${voters.join(', ')}\\), actor ${other.actor} can't be reached.*bring it back$`);
   await assert.rejects(removeMember(two, other.actor), { code: 'QUORUM_AT_RISK', message });
 });
 

@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { unrestricted } from '../../src/service/index.js';
+import { type Streams, unrestricted } from '../../src/service/index.js';
 import { Intake } from '../../src/service/intake.js';
-import {
-  type NumberedBatch,
-  type ProduceAnswer,
-  type ProducerStream,
-  ProduceSession,
-} from '../../src/service/produce-session.js';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce-messages.js';
+import { ProduceSession } from '../../src/service/produce-session.js';
 import { createMetrics } from '../../src/telemetry/index.js';
+import { callsAlone } from '../support/calls.js';
 import { batch, TestCluster } from '../support/test-cluster.js';
 
 /** A producer's stream in memory: `ask` is what it sends, `answers` what it hears. */
@@ -49,16 +46,18 @@ async function withProducer(
   const metrics = createMetrics();
   context.after(() => metrics.close());
   const stream = new FakeStream();
-  const session = new ProduceSession({
-    streams: {
-      find: () => {
-        if (isForming) throw new FlotillaError('NOT_READY', 'the cluster is forming');
-        return cluster.stream(2);
-      },
-      seek: async () => cluster.stream(2),
-      leaderAddress: ({ group: { leader } }) => (leader === undefined ? undefined : `node${leader}:3000`),
-      memberAddresses: () => ['node1:3000', 'node2:3000', 'node3:3000'],
+  const streams: Streams = {
+    find: () => {
+      if (isForming) throw new FlotillaError('NOT_READY', 'the cluster is forming');
+      return cluster.stream(2);
     },
+    seek: async () => cluster.stream(2),
+    leaderAddress: ({ group: { leader } }) => (leader === undefined ? undefined : `node${leader}:3000`),
+    memberAddresses: () => ['node1:3000', 'node2:3000', 'node3:3000'],
+  };
+  const session = new ProduceSession({
+    streams,
+    calls: callsAlone(streams),
     intake: new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
     metrics,
     caller: unrestricted('test'),

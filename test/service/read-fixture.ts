@@ -3,6 +3,7 @@ import type { ReadPart } from '../../src/service/read-request.js';
 import { planRead, type ReadRequest } from '../../src/service/read-request.js';
 import { ReadSession } from '../../src/service/read-session.js';
 import { Reader } from '../../src/service/reading.js';
+import { SharedTails } from '../../src/service/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import { eventsOf, packBody } from '../../src/wire/index.js';
 import { newReading } from '../support/reading.js';
@@ -66,6 +67,7 @@ export async function readWith(
   /** The reader is as slow as this. */
   onPart: () => Promise<void> | undefined = () => undefined,
   reading = newReading(),
+  whenOpen: () => Promise<void> | undefined = () => undefined,
 ): Promise<ReadResult> {
   const stop = new AbortController();
   const session = new ReadSession({
@@ -77,8 +79,10 @@ export async function readWith(
         if (part.kind === 'caught-up') stop.abort();
         return onPart();
       },
+      whenOpen,
     },
     reader: new Reader(reading, stop.signal),
+    tails: new SharedTails(),
     onSent: () => undefined,
   });
   const running = session.run();

@@ -233,7 +233,7 @@ test('contradictory bounds, and times and counts that are none, are refused by f
     [{ limit: -1 }, 'INVALID_ARGUMENT', /^limit: -1 /],
     [{ startAt: '4.' }, 'INVALID_ARGUMENT', /^start_at: /],
     [{ startAt: '3.1' }, 'POSITION_MISMATCH', /^start_at: .*no event/],
-    [{ endAt: '2.7' }, 'POSITION_MISMATCH', /^end_at: /],
+    [{ endAt: '2.7' }, 'POSITION_MISMATCH', /^end_at: the stream has no event 0000000000000000000200007;/],
     [{ endBefore: '2.7' }, 'POSITION_MISMATCH', /^end_before: /],
   ];
   for (const [request, expected, message] of refused)
@@ -322,7 +322,7 @@ test('get gives the event of an id, and says what is wrong with another', async 
   assert.equal((await get('2.1')).namespace, '/b');
   assert.equal((await get('0000000000000000000300001')).namespace, '/c');
   await assert.rejects(get('4.1'), code('NOT_FOUND', /^id: the stream has no event/));
-  await assert.rejects(get('2.7'), code('POSITION_MISMATCH', /^id: /));
+  await assert.rejects(get('2.7'), code('NOT_FOUND', /^id: the stream has no event 0000000000000000000200007$/));
   await assert.rejects(get('7654'), code('INVALID_ARGUMENT', /^id: /));
   await assert.rejects(get('1.1', 'f'.repeat(32)), code('POSITION_MISMATCH', /^incarnation: /));
 });
@@ -343,28 +343,32 @@ test('a reader that stalls holds nothing meanwhile, and gets every event once', 
     { packed: false, filter: { globs: ['/a/*'] } },
   ];
   await Promise.all(
-    asks.map(async (ask) => {
-      const reading = newReading();
-      let parts = 0;
-      const onPart = (): Promise<void> | undefined => {
-        if (parts++ === 0 || parts > 4) return undefined;
-        // Once the reader counts as stalled, its records are not held any more: all of the memory is there.
-        return new Promise((resolve, reject) => {
-          setTimeout(() => {
-            const all = reading.records.take(LIMITS.readRecordsBytes);
-            reading.records.give(LIMITS.readRecordsBytes);
-            const rest = reading.records.take(0);
-            if (all === undefined && rest === undefined) resolve();
-            else reject(new Error('a stalled reader holds records'));
-          }, 2 * LIMITS.readStallMs);
-        });
-      };
-      const { counters } = await readWith(stream, ask, [], onPart, reading);
-      const wanted = Array.from({ length: 37 }, (_, at) => at + 1).filter(
-        (each) => ask.filter === undefined || (each > 1 && (each - 1) % 3 === 0),
-      );
-      assert.deepEqual(counters, ask.backwards === true ? wanted.reverse() : wanted, JSON.stringify(ask));
-      assert.ok(parts > 4, `${parts} parts`);
-    }),
+    asks.flatMap((ask) =>
+      (['sent', 'to be sent'] as const).map(async (held) => {
+        const reading = newReading();
+        let steps = 0;
+        const pace = (): Promise<void> | undefined => {
+          if (steps++ === 0 || steps > 4) return undefined;
+          // Once the reader counts as stalled, its records are not held any more: all of the memory is there.
+          return new Promise((resolve, reject) => {
+            setTimeout(() => {
+              const all = reading.records.take(LIMITS.readRecordsBytes);
+              reading.records.give(LIMITS.readRecordsBytes);
+              const rest = reading.records.take(0);
+              if (all === undefined && rest === undefined) resolve();
+              else reject(new Error('a stalled reader holds records'));
+            }, 2 * LIMITS.readStallMs);
+          });
+        };
+        const atOnce = (): undefined => undefined;
+        const [onPart, whenOpen] = held === 'sent' ? [pace, atOnce] : [atOnce, pace];
+        const { counters } = await readWith(stream, ask, [], onPart, reading, whenOpen);
+        const wanted = Array.from({ length: 37 }, (_, at) => at + 1).filter(
+          (each) => ask.filter === undefined || (each > 1 && (each - 1) % 3 === 0),
+        );
+        assert.deepEqual(counters, ask.backwards === true ? wanted.reverse() : wanted, JSON.stringify({ ask, held }));
+        assert.ok(steps > 4, `${steps} steps`);
+      }),
+    ),
   );
 });

@@ -6,6 +6,7 @@ import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/traces.js';
 import { packBody } from '../../src/wire/index.js';
+import { callsAlone } from '../support/calls.js';
 import { newReading } from '../support/reading.js';
 import { TestCluster } from '../support/test-cluster.js';
 
@@ -40,7 +41,7 @@ async function traceOf(cluster: TestCluster, request: Partial<TraceRequest>): Pr
     leaderAddress: () => undefined,
     memberAddresses: () => [],
   };
-  const traces = new TraceUseCases(streams, newReading());
+  const traces = new TraceUseCases(streams, newReading(), callsAlone(streams));
   const events: string[] = [];
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };
@@ -123,7 +124,7 @@ test('a wrong request is refused by the name of its field', async () => {
     [{ depth: -1 }, 'INVALID_ARGUMENT', /^depth: -1 is negative/],
     [{ limit: -5 }, 'INVALID_ARGUMENT', /^limit: -5 is negative/],
     [{ id: '10.1' }, 'NOT_FOUND', /^id: the stream has no event 0000000000000000001000001/],
-    [{ id: '1.2' }, 'POSITION_MISMATCH', /^id: event 1 of this stream is 0000000000000000000100001/],
+    [{ id: '1.2' }, 'NOT_FOUND', /^id: the stream has no event 0000000000000000000100002$/],
     [{ incarnation: 'f'.repeat(32) }, 'POSITION_MISMATCH', /^incarnation: /],
   ];
   for (const [request, code, message] of refusals) await assert.rejects(traceOf(cluster, request), { code, message });

@@ -66,7 +66,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A follower acknowledges the end of its log, matched or not. */
   'matchIndex is taken from the last index': {
-    foundWith: 12,
+    foundWith: 28,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -76,7 +76,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a heartbeat commits more than the follower is known to hold': {
-    foundWith: 36,
+    foundWith: 2,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -93,7 +93,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.1: a leader takes the configuration that it has inherited for committed. */
   'the members change before an entry of the own term is committed': {
-    foundWith: 73,
+    foundWith: 1,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
   /** A joint configuration is left, and the next change begun, before it is committed. */
@@ -102,7 +102,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
   },
   'a learner is counted': {
-    foundWith: 3,
+    foundWith: 21,
     bug: {
       afterInput(stream) {
         const { voters, learners } = stream.group.membership;
@@ -112,11 +112,11 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.3: the voters before have no say any more. */
   'a joint configuration asks only the new half': {
-    foundWith: 3,
+    foundWith: 21,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
   'a log that is behind gets the vote': {
-    foundWith: 2,
+    foundWith: 12,
     bug: {
       started(stream) {
         serverOf(stream).log.isUpToDate = () => true;
@@ -134,7 +134,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, first step: a new leader does not know yet what is committed. */
   'reads are answered before the no-op is committed': {
-    foundWith: 11,
+    foundWith: 2,
     bug: {
       afterInput(stream) {
         const { role, commitIndex } = serverOf(stream);
@@ -144,7 +144,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, second step: another may have been elected meanwhile. */
   'a leader answers reads without asking a majority': {
-    foundWith: 18,
+    foundWith: 20,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -157,7 +157,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A crash in between, and the log looks as if it had lost its end. */
   'the marker is ahead of the log': {
-    foundWith: 3,
+    foundWith: 23,
     bug: {
       started(_, storage) {
         const stores: unknown = Reflect.get(storage, 'stores');
@@ -169,7 +169,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_SNAPSHOT_BUGS,
   /** The leader gives up events, and with it everybody else whom it may replace. */
   'the log begins later before that is committed': {
-    foundWith: 2,
+    foundWith: 1,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -190,7 +190,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   'an outsider passes for a member': { foundWith: 3, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */
   'a leader gives up events by its own clock': {
-    foundWith: 271,
+    foundWith: 301,
     bug: {
       started(stream) {
         stream.group.time.reachedMs = () => utcMsOf(stream);

@@ -1,6 +1,6 @@
 import { FlotillaError, type LogIndex } from '../../src/base/index.js';
 import { formatEventId } from '../../src/event/index.js';
-import type { Guard } from '../../src/machine/stream/index.js';
+import { type Guard, RecentEvents } from '../../src/machine/stream/index.js';
 import type { Stream } from '../../src/stream/index.js';
 import { batchesOf, eventsOf } from '../../src/wire/index.js';
 import { admissionOf, partsOf } from './insides.js';
@@ -10,7 +10,7 @@ import type { Planted } from './planted-bug.js';
 export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
   /** The event that breaks the condition is in the leader's log, and may never be committed. */
   'an append is refused for an event that is not committed': {
-    foundWith: 2,
+    foundWith: 5,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -27,7 +27,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Two that exclude each other arrive together. */
   'conditions are held against what has taken effect only': {
-    foundWith: 2,
+    foundWith: 5,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -46,12 +46,12 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       concernsClients: true,
       started(stream) {
-        stream['conditions']['recent'].breaking = () => undefined;
+        stream['conditions']['recent'].breaking = () => new RecentEvents().breaking([]);
       },
     },
   },
   'a condition skips the sealed segments': {
-    foundWith: 38,
+    foundWith: 12,
     bug: {
       concernsClients: true,
       started(stream) {

@@ -1,4 +1,6 @@
 import { decodeProgress, encodeProgress } from '../../src/machine/stream/index.js';
+import type { PlantedBug } from '../../src/sim/index.js';
+import type { Runner } from '../../src/stream/consumers/runner.js';
 import type { Planted } from './planted-bug.js';
 
 /** Mistakes in what the members of a consumer group are given. */
@@ -65,21 +67,71 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   },
   'an acknowledgement is confirmed before it is committed': {
     foundWith: 2,
+    bug: inRunners((runner) => {
+      const progress = runner['progress'];
+      const note = progress.note.bind(progress);
+      progress.note = async (changes) => void note(changes).catch(() => undefined);
+    }),
+  },
+  'an acknowledgement is applied twice': {
+    foundWith: 2,
+    bug: inRunners((runner) => {
+      const append = runner['progress']['append'];
+      Reflect.set(runner['progress'], 'append', async (...[progress, batch]: Parameters<typeof append>) => {
+        if (batch === undefined) await append(progress);
+        return await append(progress, batch);
+      });
+    }),
+  },
+  'the position of a group passes an event that has no answer': {
+    foundWith: 2,
+    bug: inRunners((runner) => {
+      Object.defineProperty(runner['progress'], 'position', { get: () => runner['progress']['known'] });
+    }),
+  },
+  'an event that waits for a retry lets the next of its namespace go': {
+    foundWith: 6,
+    bug: inRunners((runner) => {
+      const againAfter = runner['againAfter'].bind(runner);
+      runner['againAfter'] = (pauseMs, open) => {
+        runner['lanes'].settled(open);
+        againAfter(pauseMs, open);
+      };
+    }),
+  },
+  'all leases end with the first': {
+    foundWith: 6,
+    bug: inRunners((runner) => {
+      const takeBack = runner['takeBack'].bind(runner);
+      runner['takeBack'] = (nowMs) => takeBack(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
+    }),
+  },
+  /** A node that leads again goes on with what its members held before, which others have settled since. */
+  'a lease survives its leader': {
+    foundWith: 69,
     bug: {
       concernsClients: true,
-      started(stream) {
-        const { consumers } = stream;
-        const begin = Reflect.get(consumers, 'begin').bind(consumers);
-        Reflect.set(consumers, 'begin', (state: object) => {
-          const running = begin(state);
-          running.runner.progress.note = (changes: object) => {
-            running.runner.progress.waiting.push({ ...changes, resolve: () => undefined, reject: () => undefined });
-            void running.runner.progress.write();
-            return Promise.resolve();
-          };
-          return running;
-        });
+      started({ consumers, group }) {
+        const append = consumers['append'];
+        consumers['reasonToEnd'] = () => undefined;
+        Reflect.set(consumers, 'append', (...[progress, batch]: Parameters<typeof append>) =>
+          append({ ...progress, term: group.term }, batch),
+        );
       },
     },
   },
 };
+
+function inRunners(plant: (runner: Runner) => void): PlantedBug {
+  return {
+    concernsClients: true,
+    started({ consumers }) {
+      const begin = consumers['begin'].bind(consumers);
+      consumers['begin'] = (state) => {
+        const running = begin(state);
+        plant(running.runner);
+        return running;
+      };
+    },
+  };
+}

@@ -8,7 +8,7 @@ import type { Planted } from './planted-bug.js';
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   /** The batch in its place is in the leader's log, and may never be committed. */
   'a refusal rests on an uncommitted event': {
-    foundWith: 9,
+    foundWith: 6,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -33,7 +33,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** The first attempt is in the leader's log, and may never be committed. */
   'a duplicate is acknowledged before its first attempt is committed': {
-    foundWith: 9,
+    foundWith: 6,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);

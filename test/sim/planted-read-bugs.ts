@@ -13,7 +13,8 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
    * what lies behind it, answered "nothing, up to my end", and the reader went round for ever.
    */
   'the index of a sealed segment answers for what is not stored yet': {
-    foundWith: 6,
+    foundWith: 1,
+    steps: 20_000,
     bug: {
       started(_, storage) {
         const { log, segments } = logOf(storage);
@@ -25,7 +26,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** The same, where nothing but the reader itself can notice. */
   'a search goes back': {
-    foundWith: 4,
+    foundWith: 1,
     bug: {
       started(stream) {
         const byNamespace = stream.byNamespace.bind(stream);

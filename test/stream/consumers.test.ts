@@ -1,25 +1,30 @@
 /** Consumer groups on nodes in memory: what their members are given, whatever becomes of it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import type { GroupSettings } from '../../src/machine/stream/index.js';
 import type { Delivery, Seat } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/consumer-group.js';
 import { batch, TestCluster } from '../support/test-cluster.js';
 
+const MiB = 2 ** 20;
 const NOTHING = { acknowledged: [], refused: [], extended: [] };
 
 /** Makes the group `a`, of which the first node leads the stream. */
 async function withGroup(settings: Partial<GroupSettings> = {}): Promise<TestCluster> {
   const cluster = new TestCluster();
   await cluster.elect(1);
+  await create(cluster, 'a', settings);
+  return cluster;
+}
+
+async function create(cluster: TestCluster, name: string, settings: Partial<GroupSettings> = {}): Promise<void> {
   const made = cluster
     .stream(1)
-    .consumers.change({ action: 'create', name: 'a', settings: { ...GROUP_SETTINGS, ...settings }, position: 0 });
+    .consumers.change({ action: 'create', name, settings: { ...GROUP_SETTINGS, ...settings }, position: 0 });
   await cluster.commitIsKnown();
   await made;
-  return cluster;
 }
 
 interface Member {
@@ -27,9 +32,9 @@ interface Member {
   readonly deliveries: Delivery[];
 }
 
-async function join(cluster: TestCluster, leader: number, credit: number): Promise<Member> {
+async function join(cluster: TestCluster, leader: number, credit: number, group = 'a'): Promise<Member> {
   const deliveries: Delivery[] = [];
-  const joining = cluster.stream(leader).consumers.join('a', {
+  const joining = cluster.stream(leader).consumers.join(group, {
     address: `member of ${leader}`,
     deliver: (given) => void deliveries.push(...given),
     ended: () => undefined,
@@ -76,6 +81,43 @@ test('members hold no more events than the group may have in flight, all togethe
   await cluster.settle();
   await settled;
   assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another one has its place');
+});
+
+test('many groups with members that do not answer hold little, and nothing once those have left', async () => {
+  const cluster = await withGroup();
+  const large = packBody([{ namespace: '/a', data: new Uint8Array(MiB) }]);
+  for (let sent = 0; sent < 20; sent++) void cluster.stream(1).submit(large);
+  await cluster.commitIsKnown();
+  const members: Member[] = [];
+  for (let group = 0; group < 70; group++) {
+    await create(cluster, `g${group}`, { order: 'none' });
+    members.push(await join(cluster, 1, LIMITS.groupMemberEvents, `g${group}`));
+  }
+  const held = members.map(({ deliveries }) => deliveries.length);
+  const all = held.reduce((sum, each) => sum + each, 0) * MiB;
+  assert.ok(all <= 2 * LIMITS.groupsBytes + 2 * MiB, `${all / MiB} MiB are held`);
+  assert.ok(held.filter((each) => each > 0).length > 20, `a few do not have all of it: ${held}`);
+
+  for (const { seat } of members) seat.leave();
+  await cluster.advance(2 * LIMITS.abandonedGroupMs);
+  const next = await join(cluster, 1, 1);
+  assert.equal(next.deliveries.length, 1);
+});
+
+test('a message that answers twice for one event is refused, and the event is still with its member', async () => {
+  const cluster = await withGroup();
+  void cluster.stream(1).submit(batch(1));
+  await cluster.commitIsKnown();
+  const { seat, deliveries } = await join(cluster, 1, 10);
+  const [{ id } = { id: 0 }] = deliveries;
+  await assert.rejects(seat.settle({ ...NOTHING, acknowledged: [id, id] }), { code: 'INVALID_ARGUMENT' });
+  await assert.rejects(seat.settle({ ...NOTHING, acknowledged: [id], refused: [{ id }] }), {
+    code: 'INVALID_ARGUMENT',
+  });
+  const settled = seat.settle({ ...NOTHING, acknowledged: [id] });
+  await cluster.commitIsKnown();
+  await settled;
+  assert.equal(cluster.stream(1).state.groups.get('a')?.acknowledged, 1);
 });
 
 test('parked events that are replayed come again as they were, once, under whichever leader', async () => {
@@ -128,4 +170,107 @@ test('parked events that are replayed come again as they were, once, under which
   await cluster.commitIsKnown();
   await rest;
   assert.deepEqual([state()?.replays, state()?.replaying, state()?.parked, state()?.acknowledged], [[], 0, 0, 3]);
+});
+
+test('what waits for its next attempt goes on waiting under another leader, and holds its namespace back', async () => {
+  const cluster = await withGroup();
+  void cluster
+    .stream(1)
+    .submit(packBody(['/a', '/a', '/b'].map((namespace, at) => ({ namespace, data: Buffer.from(String(at)) }))));
+  await cluster.commitIsKnown();
+  const member = await join(cluster, 1, 1);
+  const refused = [{ id: member.deliveries[0]?.id ?? 0, retryMs: 20_000 }];
+  void member.seat.settle({ ...NOTHING, refused });
+  await cluster.commitIsKnown();
+  cluster.crash(1);
+  await cluster.elect(2);
+  const next = await join(cluster, 2, 10);
+  const data = () => next.deliveries.map(({ event, attempt }) => `${Buffer.from(event.data)} ${attempt}`);
+  assert.deepEqual(data(), ['2 1']);
+  await cluster.advance(20_000);
+  assert.deepEqual(data(), ['2 1', '0 2']);
+});
+
+test('a group passes events that its filter leaves out, although no member has anything to answer', async () => {
+  const cluster = await withGroup({ filter: { ...GROUP_SETTINGS.filter, globs: ['/none'] } });
+  await join(cluster, 1, 1);
+  void cluster.stream(1).submit(batch(5));
+  await cluster.commitIsKnown();
+  await cluster.advance(2 * LIMITS.groupPositionMs);
+  assert.equal(cluster.stream(2).state.groups.get('a')?.position, 5);
+  const { commitIndex } = cluster.stream(1).group;
+  await cluster.advance(3 * LIMITS.groupPositionMs);
+  assert.equal(cluster.stream(1).group.commitIndex, commitIndex, 'an idle group writes nothing');
+});
+
+test('a retry and a parking are confirmed only once they are committed', async () => {
+  const cluster = await withGroup({ order: 'none' });
+  void cluster.stream(1).submit(batch(2));
+  await cluster.commitIsKnown();
+  const { seat, deliveries } = await join(cluster, 1, 2);
+  const { group } = cluster.stream(1);
+  for (const [at, { id }] of deliveries.entries()) {
+    const before = group.commitIndex;
+    const refused = [{ id, parkedFor: at === 0 ? 'a reason' : undefined }];
+    const confirmedAt = seat.settle({ ...NOTHING, refused }).then(() => group.commitIndex);
+    await cluster.settle();
+    assert.ok((await confirmedAt) > before);
+  }
+});
+
+test('a member that joins after a read of the log has failed gets the events', async (context) => {
+  const cluster = await withGroup();
+  void cluster.stream(1).submit(batch(1));
+  await cluster.commitIsKnown();
+  const fail = () => Promise.reject(new FlotillaError('DATA_LOSS', 'the segment is being repaired'));
+  context.mock.method(cluster.stream(1).group, 'indexOfCounter', fail, { times: 1 });
+  assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
+  assert.equal((await join(cluster, 1, 1)).deliveries.length, 1);
+});
+
+test('an event whose answer waits behind a change of its group is not delivered again meanwhile', async () => {
+  const cluster = await withGroup();
+  const { consumers } = cluster.stream(1);
+  void cluster.stream(1).submit(batch(1));
+  await cluster.commitIsKnown();
+  // As a condition does that has to be looked up on the disk.
+  let goOn = (): void => undefined;
+  const held = new Promise<void>((resolve) => {
+    goOn = resolve;
+  });
+  const append = consumers['append'];
+  Reflect.set(consumers, 'append', (...entry: Parameters<typeof append>) => held.then(() => append(...entry)));
+  const { seat, deliveries } = await join(cluster, 1, 1);
+  const answered = seat.settle({ ...NOTHING, acknowledged: deliveries.map(({ id }) => id) });
+  void consumers.change({ action: 'set', name: 'a', settings: { ...GROUP_SETTINGS, maxDeliveries: 3 } });
+  await cluster.commitIsKnown();
+  const port = { address: '', deliver: () => undefined, ended: () => undefined };
+  await Promise.all([assert.rejects(consumers.join('a', port), { code: 'NOT_READY' }), cluster.commitIsKnown()]);
+  goOn();
+  await Promise.all([answered, cluster.commitIsKnown()]);
+  assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
+});
+
+test('groups that are stuck with many small events leave memory to others', async () => {
+  const cluster = await withGroup();
+  const data = new Uint8Array(0);
+  void cluster.stream(1).submit(packBody(Array.from({ length: 50_000 }, () => ({ namespace: '/a', data }))));
+  for (let group = 0; group < 6; group++) {
+    await create(cluster, `g${group}`);
+    assert.equal((await join(cluster, 1, 1, `g${group}`)).deliveries.length, 1);
+  }
+});
+
+test('a pull that is given up takes no event, and one that has waited for long has a whole lease', async () => {
+  const cluster = await withGroup({ ackTimeoutMs: 3000 });
+  const { consumers } = cluster.stream(1);
+  const gone = new AbortController();
+  const pulls = [gone.signal, undefined].map((signal) => consumers.pull('a', { limit: 1, waitMs: 2500 }, signal));
+  await cluster.advance(2000);
+  gone.abort();
+  void cluster.stream(1).submit(batch(1));
+  await cluster.advance(2000);
+  const [none, given = []] = await Promise.all(pulls);
+  assert.deepEqual([none, given.length], [[], 1]);
+  await Promise.all([consumers.settle('a', { ...NOTHING, acknowledged: given.map(({ id }) => id) }), cluster.settle()]);
 });

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
+import type { ValidationChanges } from '../../src/machine/stream/index.js';
+import type { OpenedProducer } from '../../src/stream/index.js';
 import { batchesOf, openStoredBatch, packBody } from '../../src/wire/index.js';
 import { type Fate, fateOf } from '../support/group-parts.js';
 import { TestCluster } from '../support/test-cluster.js';
@@ -32,6 +34,14 @@ async function submitted(cluster: TestCluster, at: number, ...event: Parameters<
   const fate = fateOf(cluster.stream(at).submit(body(...event)));
   await cluster.commitIsKnown();
   return told(fate);
+}
+
+/** The distinct ones of each batch. */
+async function namespacesOf(cluster: TestCluster): Promise<string[]> {
+  const records = await cluster.recordsOf(3, cluster.stream(3).group.commitIndex);
+  return records
+    .filter(({ kind }) => kind === 'events')
+    .flatMap((record) => batchesOf(record).flatMap((each) => [...openStoredBatch(each).namespaces]));
 }
 
 test('what breaks a schema is refused at every node, and what no schema is for goes in', async () => {
@@ -132,20 +142,67 @@ test('a dead letter stands at the place of its event, once, and the producer is 
   };
   assert.deepEqual(await submit(2), [1, [1, 2]]);
   const inStream = ['/orders/0', '/$dead/orders/1', '/$dead/orders/2'];
-  const namespaces = async (): Promise<string[]> => {
-    const records = await cluster.recordsOf(3, cluster.stream(3).group.commitIndex);
-    return records
-      .filter(({ kind }) => kind === 'events')
-      .flatMap((record) => batchesOf(record).flatMap((each) => [...openStoredBatch(each).namespaces]));
-  };
-  assert.deepEqual(await namespaces(), inStream);
+  assert.deepEqual(await namespacesOf(cluster), inStream);
   // Sent again by way of another node, also when something else is asked for.
   assert.deepEqual(await submit(3), [1, [1, 2]]);
   await setSchema(cluster, '/orders/**', 'false');
   assert.deepEqual(await submit(1), [1, [1, 2]]);
   await setSchema(cluster, '/orders/**', '');
   assert.deepEqual(await submit(1), [1, [1, 2]]);
-  assert.deepEqual(await namespaces(), inStream);
+  assert.deepEqual(await namespacesOf(cluster), inStream);
+});
+
+test('an event without a namespace is refused, or kept as a dead letter, whichever node takes it in', async () => {
+  const cluster = await elected();
+  const set = async (changes: ValidationChanges): Promise<void> => {
+    const changed = cluster.stream(1).changeSettings({}, changes);
+    await cluster.commitIsKnown();
+    await changed;
+  };
+  const refusal = assert.rejects(cluster.stream(2).submit(packBody([{ namespace: '/a', data: NO_DATA }, NAMELESS])), {
+    code: 'INVALID_ARGUMENT',
+    message: 'events[1].namespace: a namespace must not be empty; nothing was appended',
+  });
+  await cluster.commitIsKnown();
+  await refusal;
+  await set({ deadLetters: true });
+  for (const at of [1, 2]) {
+    const kept = cluster.stream(at).submit(packBody([{ namespace: '/a', data: NO_DATA }, NAMELESS]), stamped(at));
+    await cluster.commitIsKnown();
+    assert.deepEqual(await cluster.stream(at).deadLettersOf(await kept), [1]);
+  }
+  await set({ deadLetters: false });
+  assert.equal(await submitted(cluster, 1, '', 'x'), 'INVALID_ARGUMENT');
+  assert.deepEqual(await namespacesOf(cluster), ['/a', '/$dead/', '/a', '/$dead/']);
+});
+const NO_DATA = new Uint8Array(0);
+const NAMELESS = { namespace: '', data: Buffer.from('lost') };
+
+test('a stream that has a writer takes events of the last holder of that name, and its own', async () => {
+  const cluster = await elected();
+  const stream = cluster.stream(1);
+  const done = async <Value>(result: Promise<Value>): Promise<Value> => {
+    await cluster.commitIsKnown();
+    return await result;
+  };
+  const former = await done(stream.openProducer('import'));
+  const other = await done(stream.openProducer('other'));
+  await done(stream.changeSettings({}, { writer: 'import' }));
+  const append = async (at: number, { id: producer, epoch }: OpenedProducer, sequence = 1): Promise<string> => {
+    const fate = fateOf(cluster.stream(at).submit(body('/a', 'x'), { stamp: { producer, epoch, sequence } }));
+    await cluster.commitIsKnown();
+    return told(fate);
+  };
+  assert.deepEqual([await append(2, former), await append(3, other)], ['1', 'PERMISSION_DENIED']);
+  assert.equal(await submitted(cluster, 2, '/a', 'x'), 'PERMISSION_DENIED');
+  const holder = await done(stream.openProducer('import'));
+  assert.deepEqual([await append(1, former, 2), await append(1, holder, 2)], ['PERMISSION_DENIED', '2']);
+  // It is known first, whoever may append now.
+  await done(stream.changeSettings({}, { writer: 'other' }));
+  assert.deepEqual([await append(3, holder, 2), await append(3, holder, 3)], ['2', 'PERMISSION_DENIED']);
+  await done(stream.changeSettings({}, { writer: '' }));
+  assert.equal(await submitted(cluster, 2, '/a', 'x'), '3');
+  assert.equal(stream.state.validation, undefined);
 });
 
 test('more dead letters than a batch may have are refused with it', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { AssertionFailure, type LogIndex, logIndex, present } from '../../src/base/index.js';
 import { GlobReads } from '../../src/stream/glob-reads.js';
-import type { LogMatches } from '../../src/stream/index.js';
+import type { GlobSearch, LogMatches } from '../../src/stream/ports.js';
 
 interface Step {
   readonly from: LogIndex;
@@ -16,14 +16,15 @@ function searched() {
   const steps: Step[] = [];
   let running = 0;
   const log = { commitIndex: logIndex(100), read: (): never => assert.fail('no records are read') };
-  const reads = new GlobReads(log, {
+  const search: GlobSearch = {
     next: async (from, through) => {
       assert.equal(++running, 1, 'a search takes one step at a time');
       return new Promise<LogMatches | undefined>((resolve, reject) =>
         steps.push({ from, through, resolve, reject }),
       ).finally(() => running--);
     },
-  });
+  };
+  const reads = new GlobReads(log, search, { looksAhead: true });
   return { reads, steps, log, step: (at: number): Step => present(steps[at], `step ${at}`) };
 }
 

@@ -67,10 +67,8 @@ test('a node says that it is up only to nodes with replicas of its quiesced grou
 });
 
 test('groups that are awake send their heartbeats at the same moments', async () => {
-  const cluster = await quiesced();
-  // One of three is gone, which keeps all leaders awake.
-  cluster.crash(3, 'refused');
-  await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allLed);
+  const cluster = new TestCluster({ streams: GROUPS, random: seededRandom(1) });
+  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
   await cluster.advance(200);
   const moments = new Set<number>();
   for (let passed = 0; passed < 100; passed += 10) {
@@ -89,6 +87,19 @@ test('all groups that a killed node led have another leader within 200 ms', asyn
   const tookMs = await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allLed);
   context.diagnostic(`${tookMs} ms`);
   assert.ok(tookMs <= 200, `${tookMs} ms`);
+});
+
+test('all groups get a leader after a start of all nodes, although the disks are slow for so many votes', async () => {
+  const cluster = new TestCluster({ streams: 200, random: seededRandom(1) });
+  for (const { storage } of cluster.nodes.values()) storage.held = true;
+  let passedMs = 0;
+  for (; !cluster.allLed; passedMs += 10) {
+    assert.ok(passedMs < 30_000, `${cluster.leaders().filter((leader) => leader !== undefined).length} groups are led`);
+    await cluster.advance(10);
+    // Two writes in 10 ms.
+    for (const { storage } of cluster.nodes.values())
+      for (let writes = 0; writes < 2 && storage.waiting.length > 0; writes++) storage.completeNext();
+  }
 });
 
 test('a node that vanishes is missed after an election time-out, and replaced within two', async (context) => {

@@ -10,7 +10,7 @@ function openEvent(at: number): OpenEvent {
   const id = { counter: counter(at), actor: actorId(1) };
   const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
   const event = { id, namespace: '/a', timestampMs: 0, data: new Uint8Array(0), ...nothing };
-  return { event, range: [at, at], isReplay: false, attempts: 0 };
+  return { event, range: [at, at], place: { first: at, isSettled: false }, attempts: 0 };
 }
 
 test('what could not be written down stays open: the group does not go past it', async () => {
@@ -41,4 +41,32 @@ test('what could not be written down stays open: the group does not go past it',
     written.map(({ position }) => position),
     [0, 2, 3],
   );
+});
+
+test('an event that stays open holds the position back, however many behind it are settled', async () => {
+  const written: GroupProgress[] = [];
+  const append = async ({ payload }: Progress) => {
+    written.push(decodeProgress(payload));
+    return { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
+  };
+  const keeper = new ProgressKeeper(groupAt(0), term(1), append);
+  const settle = (settled: readonly OpenEvent[]) =>
+    keeper.note({ settled, failed: [], acknowledged: settled.length, parked: 0 });
+  const first = openEvent(1);
+  keeper.read([first], 1, 0);
+  for (let at = 2; at <= 30; at += 3) {
+    const events = [at, at + 1, at + 2].map(openEvent);
+    keeper.read(events, at + 2, 0);
+    // The last one waits for the next round.
+    await settle(events.slice(0, 2));
+    await settle(events.slice(2));
+    assert.equal(keeper.openCount, 1);
+  }
+  assert.ok(written.every(({ position }) => position === 0));
+  assert.deepEqual(
+    written.slice(0, 2).map(({ settled }) => settled),
+    [[[2, 3]], [[4, 4]]],
+  );
+  await settle([first]);
+  assert.deepEqual([written.at(-1)?.position, written.at(-1)?.settled, keeper.openCount], [31, [], 0]);
 });

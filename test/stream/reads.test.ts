@@ -92,7 +92,7 @@ test('waitCommitted resolves at the commit, and rejects when its caller leaves',
   assert.equal(stays.state, 'resolved');
 });
 
-test('a tail at a node that knows no leader for an election time-out is sent away, until there is one', async () => {
+test('a tail at a node that knows no leader for longer than an election takes is sent away', async () => {
   const cluster = await elected();
   const { group, arrivals } = cluster.stream(2);
   const { signal } = new AbortController();
@@ -100,7 +100,7 @@ test('a tail at a node that knows no leader for an election time-out is sent awa
   const tail = next();
   cluster.cut(2);
   await cluster.advanceUntil('it misses its leader', 3000, () => group.leader === undefined);
-  await cluster.advance(SETTINGS.electionTimeoutMs - 100);
+  await cluster.advance(SETTINGS.electionTimeoutMs / 4 - 50);
   assert.equal(tail.state, 'pending');
   await cluster.advance(200);
   assert.equal(tail.code, 'NO_LEADER');

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { FlotillaError } from '../../src/base/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
@@ -8,6 +9,7 @@ import { proto } from '../../src/wire/index.js';
 import { COMMAND, type Exit, plainEnvironment } from './command-process.js';
 import type { Dialling } from './network.js';
 import { readRequest } from './read-request.js';
+import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
 const ANSWER_TIMEOUT_MS = 5_000;
@@ -31,6 +33,8 @@ export interface ClusterNodeOptions {
   readonly logPath: string;
   /** How it dials the others, where that is not directly. */
   readonly dialling?: Dialling | undefined;
+  /** The cluster's; none: no security. */
+  readonly keys?: readonly TestKey[];
 }
 
 /** An event as a node gives it out, in a form that compares. */
@@ -55,6 +59,7 @@ export class ClusterNode {
   /** What the next start is told: a test may change these. */
   port: number;
   peers: readonly string[];
+  keys: readonly TestKey[];
   /** Arguments of node before the options of the server. */
   program: readonly string[] = [COMMAND];
   environment: Readonly<Record<string, string>> = {};
@@ -73,6 +78,7 @@ export class ClusterNode {
     this.actor = options.actor;
     this.port = options.port;
     this.peers = options.peers;
+    this.keys = options.keys ?? [];
     this.logPath = options.logPath;
   }
 
@@ -99,6 +105,7 @@ export class ClusterNode {
       '--actor-id',
       String(actor),
       ...this.peers.flatMap((peer) => ['--peer-addr', peer]),
+      ...this.keys.flatMap(({ path }) => ['--cluster-key', path]),
       ...args,
     ];
   }
@@ -153,13 +160,25 @@ export class ClusterNode {
   /** What an HTTP path answers; undefined where nobody does. */
   async http(path: string): Promise<{ readonly status: number; readonly text: string } | undefined> {
     try {
-      const response = await fetch(`http://127.0.0.1:${this.port + 1000}${path}`, {
+      const server = `127.0.0.1:${this.port + 1000}`;
+      if (this.keys.length > 0)
+        return await getOverTls(
+          `https://${server}${path}`,
+          this.keys.map(({ ca }) => ca),
+        );
+      const response = await fetch(`http://${server}${path}`, {
         signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
       });
       return { status: response.status, text: await response.text() };
     } catch {
       return undefined;
     }
+  }
+
+  /** The Raft groups on its disk. */
+  storedGroups(): string[] {
+    const folder = join(this.options.dataDir, `node-${this.actor}`, 'groups');
+    return readdirSync(folder).sort((a, b) => Number(a) - Number(b));
   }
 
   /** What its process holds of the machine's memory, or held at most; where there is no /proc this fails. */
@@ -203,7 +222,7 @@ export class ClusterNode {
   }
 
   private async getStatus(localOnly: boolean): Promise<proto.GetStatusResponse> {
-    const client = new RpcClient(proto.ClusterServiceDefinition, this.address);
+    const client = new RpcClient(proto.ClusterServiceDefinition, this.address, { security: channelWith(this.keys) });
     try {
       return await client.unary('getStatus', { localOnly }, { timeoutMs: ANSWER_TIMEOUT_MS });
     } finally {
@@ -213,7 +232,7 @@ export class ClusterNode {
 
   /** A connection of its own; whoever makes it closes it. */
   connect(): EventClient {
-    return new RpcClient(proto.EventServiceDefinition, this.address);
+    return new RpcClient(proto.EventServiceDefinition, this.address, { security: channelWith(this.keys) });
   }
 
   /** All that this very node holds to be committed; or, confirmed, all that is. */

@@ -9,6 +9,7 @@ import { ClusterNode, type DumpedEvent } from './cluster-node.js';
 import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
 import { freePorts } from './free-ports.js';
 import { Network } from './network.js';
+import { TestKey } from './secure-cluster.js';
 import { until } from './until.js';
 
 export interface ClusterOptions {
@@ -20,6 +21,8 @@ export interface ClusterOptions {
   readonly spell?: (port: number, from: number, to: number) => string;
   /** The nodes dial each other through proxies: {@link Cluster.network}. */
   readonly proxies?: boolean;
+  /** Its nodes have a key: {@link Cluster.key}. */
+  readonly isSecure?: boolean;
 }
 
 /** Nodes as real processes on loopback, with one data directory for all of them, in a temporary folder. */
@@ -46,6 +49,7 @@ export class Cluster {
       options.proxies === true
         ? await Network.between(ports.map((port, from) => ({ actor: from + 1, port })))
         : undefined;
+    const keys = options.isSecure === true ? [new TestKey(folder, 'cluster.key')] : [];
     const nodes = ports.map((port, from) => {
       const peers = ports.flatMap((other, to) => (to === from ? [] : [spell(other, from, to)]));
       return new ClusterNode({
@@ -56,6 +60,7 @@ export class Cluster {
         args,
         logPath: join(folder, `node-${from + 1}.log`),
         dialling: proxies?.dialling(from + 1),
+        keys,
       });
     });
     return new Cluster(folder, nodes, proxies);
@@ -72,6 +77,18 @@ export class Cluster {
   get network(): Network {
     assert.ok(this.proxies !== undefined, 'the cluster has no proxies');
     return this.proxies;
+  }
+
+  /** The key of a cluster that was planned with one. */
+  get key(): TestKey {
+    const [key] = this.nodes[0]?.keys ?? [];
+    assert.ok(key !== undefined, 'the cluster has no key');
+    return key;
+  }
+
+  /** Another one, which the nodes may have from their next start on. */
+  newKey(name: string): TestKey {
+    return new TestKey(this.folder, name);
   }
 
   get running(): ClusterNode[] {

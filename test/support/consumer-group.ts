@@ -1,5 +1,10 @@
 import { counter, present } from '../../src/base/index.js';
-import { type ConsumerGroup, ConsumerGroups, type GroupSettings } from '../../src/machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  ConsumerGroups,
+  type GroupSettings,
+  type Webhook,
+} from '../../src/machine/stream/index.js';
 
 export const GROUP_SETTINGS: GroupSettings = {
   filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
@@ -18,3 +23,14 @@ export function groupAt(position: number): ConsumerGroup {
   groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position }, counter(1));
   return present(groups.get('a'), 'it was made');
 }
+
+export const WEBHOOK: Webhook = {
+  url: 'https://shop.example/hook',
+  format: 'json',
+  secrets: [],
+  timeoutMs: 10_000,
+  maxRedirects: 0,
+  onUndeliverable: 'park',
+  pausedFor: '',
+  incarnation: '',
+};

@@ -171,6 +171,7 @@ export class FakeNode {
     });
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
+      publish: () => Promise.reject(new FlotillaError('INTERNAL', 'nobody listens to the fake')),
       produce: (stream, call) => this.produce(stream, call),
       read: (request, stream, call) => this.read(request, stream, call),
       get: (request) => this.get(request),
@@ -180,6 +181,9 @@ export class FakeNode {
       formCluster: () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'the fake has formed')),
       removeMember: (request) => this.onRemove(request.actorId),
       transferLeadership: (request) => this.onTransfer(request.actorId),
+      drainMember: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no drain')),
+      balanceStreams: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no other members')),
+      listMembers: async () => ({ members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })) }),
       getStatus: () =>
         Promise.resolve({
           clusterId: this.clusterId,
@@ -253,7 +257,7 @@ export class FakeNode {
     if (verdict === 'ignore') return undefined;
     if (verdict === 'kill') return this.kill();
     const fail = (failure: Partial<proto.Failure>): Promise<void> | undefined => {
-      const value = { code: 'INTERNAL', message: 'told to', leader: '', ...failure };
+      const value = { code: 'INTERNAL', message: 'told to', leader: '', retryAfterMs: 0, ...failure };
       return stream.send({ requestId, outcome: { $case: 'failure', value } });
     };
     if (typeof verdict === 'object') {
@@ -381,4 +385,9 @@ const NO_STATUS: proto.NodeStatus = {
   lag: 0,
   reachable: false,
   version: '',
+  streams: 0,
+  ledStreams: 0,
+  leaderlessStreams: 0,
+  drained: false,
+  away: false,
 };

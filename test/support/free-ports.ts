@@ -11,16 +11,17 @@ const LAST = 30_000;
 const HTTP_OFFSET = 1000;
 
 /**
- * A node that is down has its port no more, and another test could take it. So each process looks in a slice of its own
- * first: of the first half of some two thousand ports, since the second half is for HTTP.
+ * A node that is down has its port no more, and another test could take it. So each process has a slice of its own: of
+ * the first half of some two thousand ports, since the second half is for HTTP. It is a slice's first port that says by
+ * whom it is taken: by the process that listens there.
  */
 const SLICE = 100;
 const SLICES_PER_BLOCK = HTTP_OFFSET / SLICE;
 const SLICES = SLICES_PER_BLOCK * Math.floor((LAST - FIRST) / (2 * HTTP_OFFSET));
-const slice = process.pid % SLICES;
-const OWN = FIRST + Math.floor(slice / SLICES_PER_BLOCK) * 2 * HTTP_OFFSET + (slice % SLICES_PER_BLOCK) * SLICE;
-const OWN_TRIES = 200;
+/** Another one where it is used up. */
+let own = takeSlice();
 
+const TRIES = 500;
 const given = new Set<number>();
 
 /** Ports of loopback that are free, and whose default HTTP ports are free too. */
@@ -32,15 +33,31 @@ export async function freePorts(count: number): Promise<number[]> {
 
 /** The same for so many neighbours; returns the first of them. */
 export async function freeNeighbours(count: number): Promise<number> {
-  for (let tries = 0; ; tries++) {
-    const [from, room] = tries < OWN_TRIES ? [OWN, SLICE - count] : [FIRST, LAST - FIRST];
-    const first = from + Math.floor(Math.random() * room);
+  for (let tries = 1; ; tries++) {
+    if (tries % TRIES === 0) own = takeSlice();
+    const first = (await own) + 1 + Math.floor(Math.random() * (SLICE - count));
     const ports = Array.from({ length: count }, (_, offset) => [first + offset, first + offset + HTTP_OFFSET]).flat();
     if (ports.some((port) => given.has(port))) continue;
     if (!(await Promise.all(ports.map(isFree))).every(Boolean)) continue;
     for (const port of ports) given.add(port);
     return first;
   }
+}
+
+async function takeSlice(): Promise<number> {
+  for (let tries = 0; tries < SLICES; tries++) {
+    const slice = (process.pid + tries) % SLICES;
+    const first = FIRST + Math.floor(slice / SLICES_PER_BLOCK) * 2 * HTTP_OFFSET + (slice % SLICES_PER_BLOCK) * SLICE;
+    const server = createServer().unref();
+    server.listen({ port: first, host: '127.0.0.1', exclusive: true });
+    try {
+      await once(server, 'listening');
+      return first;
+    } catch {
+      // Another process has it.
+    }
+  }
+  throw new Error('all ports for tests are taken');
 }
 
 async function isFree(port: number): Promise<boolean> {

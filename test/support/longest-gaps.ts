@@ -7,7 +7,7 @@ const PERIOD_MS = 20;
 
 /** What a client does again and again, and how long each kind of call went without a success at most. */
 export class LongestGaps {
-  private readonly client: FlotillaClient;
+  private readonly connect: () => FlotillaClient;
   private readonly name: string;
   private readonly lastMs = new Map<string, number>();
   private readonly longestMs = new Map<string, number>();
@@ -17,13 +17,14 @@ export class LongestGaps {
   private stopping = false;
   private endTail: () => Promise<unknown> = () => Promise.resolve();
 
-  constructor(name: string, client: FlotillaClient) {
+  /** `connect` makes a client: one for the calls that go on, and another for each single call. */
+  constructor(name: string, connect: () => FlotillaClient) {
     this.name = name;
-    this.client = client;
+    this.connect = connect;
   }
 
   async start(): Promise<void> {
-    const { client } = this;
+    const client = this.connect();
     const event = { namespace: `/${this.name}`, data: 'an event' };
     const { id } = await client.produce(event);
     this.repeat('produce', () => client.produce(event));
@@ -33,6 +34,11 @@ export class LongestGaps {
     this.repeat('stream', () => client.stream());
     this.repeat('consume', async () => {
       for await (const { counter } of client.read({ startAt: id, limit: 3 })) assert.ok(counter > 0);
+    });
+    this.repeat('single produce', async () => {
+      const single = this.connect();
+      await single.produce(event);
+      await single.close();
     });
     const tail = client.tail({ startAfter: id });
     this.repeat('tail', () => tail.next(), 0);

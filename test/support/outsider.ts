@@ -3,10 +3,18 @@
  * address. It sends every message between nodes with every field forged.
  */
 import assert from 'node:assert/strict';
-import { actorId, type ErrorCode, FlotillaError, type Member, present, type Random } from '../../src/base/index.js';
+import {
+  ACTIONS,
+  actorId,
+  type ErrorCode,
+  FlotillaError,
+  type Member,
+  present,
+  type Random,
+} from '../../src/base/index.js';
 import { CallerHandshake } from '../../src/peer/handshake.js';
-import { RpcClient } from '../../src/rpc/index.js';
-import { NodeKey, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { type ChannelSecurity, RpcClient } from '../../src/rpc/index.js';
+import { encodePlainData, NodeKey, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
 
 const CALL_MS = 2000;
 const MEET_MS = 10_000;
@@ -113,7 +121,16 @@ function forgedProof({ pick, key }: Findings, handshake: CallerHandshake): proto
 /** One call of one method; resolves when the node has ended it. */
 async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<void> {
   const { pick, key, clusterId } = findings;
-  const method = pick(['Deliver', 'Deliver', 'Deliver', 'Forward', 'FetchRecords', 'Join', 'Introduce'] as const);
+  const method = pick([
+    'Deliver',
+    'Deliver',
+    'Deliver',
+    'Forward',
+    'FetchRecords',
+    'Relay',
+    'Join',
+    'Introduce',
+  ] as const);
   if (method === 'Introduce') {
     const self = pick([
       undefined,
@@ -124,6 +141,7 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
   }
   const handshake = forgedHandshake(findings, wanted, method);
   const options = { metadata: handshake.metadata, timeoutMs: CALL_MS };
+  if (method === 'Relay') return await askToRead(findings, peer, handshake);
   if (method === 'Deliver') {
     const call = peer.duplex('deliver', options);
     call.onHeaders((header) => {
@@ -183,6 +201,18 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
   }
 }
 
+/** Passes a call on in the name of a caller that may do everything. */
+async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandshake): Promise<void> {
+  const relay = peer.duplex('relay', { metadata: handshake.metadata, timeoutMs: CALL_MS });
+  relay.onHeaders((header) => {
+    prove(handshake, header);
+    const permissions = [{ actions: [...ACTIONS], streams: [], namespaces: [] }];
+    const call = { name: 'events.read', principal: 'root', permissions, request: encodePlainData({ stream: '' }) };
+    void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
+  });
+  await relay.receive(() => assert.fail('only members pass calls on'));
+}
+
 /** Where another node answers than was looked for, the outsider goes on all the same. */
 function prove(handshake: CallerHandshake, header: (key: string) => string | undefined): void {
   try {
@@ -201,9 +231,9 @@ export class Outsider {
     this.known = known;
   }
 
-  /** Asks every node who it is. */
-  static async meet(addresses: readonly string[]): Promise<Outsider> {
-    const peers: readonly Peer[] = addresses.map((address) => new RpcClient(proto.PeerServiceDefinition, address));
+  /** Asks every node who it is. With `security` it has the cluster's key, as the machine of a former member has. */
+  static async meet(addresses: readonly string[], security?: ChannelSecurity): Promise<Outsider> {
+    const peers = addresses.map((address) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
     const own = { self: { actorId: 9, instanceId: '0'.repeat(32), address: '127.0.0.1:9' }, clusterId: '' };
     const introductions = await Promise.all(peers.map((peer) => peer.unary('introduce', own, { timeoutMs: MEET_MS })));
     const members = introductions.map(({ self }) => {
@@ -211,6 +241,12 @@ export class Outsider {
       return { actor: actorId(self.actorId), instance: self.instanceId, address: self.address };
     });
     return new Outsider(peers, { clusterId: introductions[0]?.clusterId ?? '', members, key: NodeKey.generate() });
+  }
+
+  /** One that knows as much, and connects in another way. */
+  connectedBy(security: ChannelSecurity | undefined): Outsider {
+    const peers = this.peers.map(({ address }) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
+    return new Outsider(peers, this.known);
   }
 
   /** One forged call to the node at this place; returns how it was refused. Fails where an outsider gets anything. */

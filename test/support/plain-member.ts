@@ -7,6 +7,8 @@ type Call = ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
 
 export interface PlainMemberOptions {
   readonly address: string;
+  /** Default: the stream `default`. */
+  readonly stream?: string;
   readonly group: string;
   readonly credit?: number;
   /** What becomes of a delivery; undefined: nothing is answered. Default: it is done. */
@@ -48,10 +50,11 @@ export class PlainMember {
     while (!this.isStopped) {
       const call = this.client.duplex('consume');
       this.call = call;
-      const join = { stream: '', group: this.options.group, leaderOnly: false };
-      void call.send({ request: { $case: 'join', value: join } });
+      const { stream = '', group } = this.options;
+      const join = { stream, group, leaderOnly: false, packed: false };
+      void call.send({ request: { $case: 'join', value: join }, credit: 0 });
       // Nobody has to wait for the answer.
-      void call.send({ request: { $case: 'credit', value: this.options.credit ?? 100 } });
+      void call.send({ request: undefined, credit: this.options.credit ?? 100 });
       try {
         await call.receive(({ response }) => this.take(call, response));
       } catch (error) {
@@ -66,7 +69,7 @@ export class PlainMember {
 
   private take(call: Call, response: proto.ConsumeResponse['response']): Promise<void> | undefined {
     const { answer = () => ({}), onSettled, stopsReading } = this.options;
-    const grant = (value: number): void => void call.send({ request: { $case: 'credit', value } });
+    const grant = (value: number): void => void call.send({ request: undefined, credit: value });
     if (response?.$case === 'joined') this.joins++;
     if (response?.$case === 'settled') onSettled?.(response.value);
     if (response?.$case !== 'deliveries') return undefined;
@@ -77,9 +80,9 @@ export class PlainMember {
     for (const delivery of deliveries) {
       const settlement = answer(delivery);
       if (settlement === undefined) continue;
-      const done = { deliveryId: delivery.deliveryId, outcome: { $case: 'done', value: true } } as const;
-      const value = { requestId: ++this.lastRequest, answers: [done], append: undefined, ...settlement };
-      void call.send({ request: { $case: 'settlement', value } });
+      const done = { deliveryId: delivery.deliveryId, more: 0, outcome: { $case: 'done', value: true } } as const;
+      const value = { requestId: String(++this.lastRequest), answers: [done], append: undefined, ...settlement };
+      void call.send({ request: { $case: 'settlement', value }, credit: 0 });
       answered++;
     }
     if (answered > 0) grant(answered);

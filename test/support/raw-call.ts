@@ -1,4 +1,5 @@
-import { Client, credentials, status as GrpcStatus, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { Client, status as GrpcStatus, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../src/rpc/index.js';
 import type { ClusterNode } from './cluster-node.js';
 
 const TIMEOUT_MS = 30_000;
@@ -17,17 +18,23 @@ export interface RawOutcome {
 export class RawCaller {
   private readonly client: Client;
 
-  constructor(node: ClusterNode) {
-    this.client = new Client(node.address, credentials.createInsecure(), { 'grpc.max_send_message_length': -1 });
+  private readonly headers: Readonly<Record<string, string>>;
+
+  /** `security`: where the cluster has a key. */
+  constructor(node: ClusterNode, security: ChannelSecurity = NO_SECURITY) {
+    const parts = channelPartsOf(security);
+    const options = { 'grpc.max_send_message_length': -1, ...parts.options };
+    this.client = new Client(node.address, parts.credentials, options);
+    this.headers = security.headers;
   }
 
   /** Sends messages to a method, such as `EventService/Append`, and waits for its end. */
   async call(method: string, ...messages: readonly Uint8Array[]): Promise<RawOutcome> {
     const call = this.client.makeBidiStreamRequest(
-      `/flotilla.v1.${method}`,
+      method.startsWith('/') ? method : `/flotilla.v1.${method}`,
       (bytes: Uint8Array) => Buffer.from(bytes),
       (bytes: Buffer) => bytes,
-      new Metadata(),
+      this.metadata(),
       { deadline: Date.now() + TIMEOUT_MS },
     );
     let responses = 0;
@@ -46,6 +53,12 @@ export class RawCaller {
       message: failure?.details ?? '',
       responses,
     };
+  }
+
+  private metadata(): Metadata {
+    const metadata = new Metadata();
+    for (const [name, value] of Object.entries(this.headers)) metadata.set(name, value);
+    return metadata;
   }
 
   close(): void {

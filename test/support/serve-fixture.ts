@@ -24,6 +24,7 @@ const start: StartNode = async (_config, logging) => {
   process.send?.('up');
   log.info({}, 'up');
   return {
+    renewCertificates: () => undefined,
     stop: (reason) => {
       log.info({ reason }, 'stop');
       if (behaviour !== 'is signalled while it stops')
@@ -51,10 +52,18 @@ const config: ServerConfig = {
   advertise: { host: '127.0.0.1', port: 3000 },
   httpPort: undefined,
   insecure: false,
+  clusterKeys: [],
+  ownCertificate: undefined,
+  maxTokenAgeMs: 1,
+  rateLimits: [],
+  metricsPublic: false,
+  corsOrigins: [],
+  webhookNetworks: [],
   peerAddresses: [],
   electionTimeoutMs: 1000,
   heartbeatIntervalMs: 100,
   watchdogTimeoutMs: undefined,
+  replaceAfterMs: undefined,
   retention: {},
   dataDirectory: '/nowhere',
   cacheBytes: 1,
@@ -63,6 +72,7 @@ const config: ServerConfig = {
   eventDataBytes: 1,
   logLevels: { default: 'info', modules: {} },
   logDestination: logFile === undefined ? { kind: 'stdout' } : { kind: 'file', path: logFile },
+  statusLog: undefined,
   warnings: ['a warning of the configuration'],
 };
 process.exit(await runServer(config, start));

@@ -18,7 +18,7 @@ import type { Settings } from '../../src/raft/index.js';
 import { Links } from '../../src/sim/links.js';
 import { Host, type Letter, Process, Turns } from '../../src/sim/process.js';
 import { EventQueue, HostClock } from '../../src/sim/time.js';
-import type { Stream, StreamHost } from '../../src/stream/index.js';
+import type { Stream, StreamHost, WebhookTransport } from '../../src/stream/index.js';
 import {
   batchesOf,
   type LogRecord,
@@ -51,6 +51,10 @@ export interface TestClusterOptions {
   readonly quiescence?: boolean;
   /** Whether the configurations of all groups follow the members in group 0. Default: they stay as they are. */
   readonly reconciles?: boolean;
+  /** Default: never. */
+  readonly replaceAfterMs?: number;
+  /** What sends for webhooks, on every node. Default: nothing does. */
+  readonly webhooks?: WebhookTransport;
   /** Default: of several nodes, the one with the lowest actor id stands for election first. */
   readonly random?: Random;
 }
@@ -128,13 +132,19 @@ export class TestCluster {
         reconciles === true
           ? { clusterId: CLUSTER_ID, members: this.founders.members.map(({ actor: founder }) => memberOf(founder)) }
           : undefined,
-      hosted: (group) => ({ group, observer: group === GROUP ? node.observed : new Observed() }),
+      replaceAfterMs: this.options.replaceAfterMs,
+      hosted: (group) => ({
+        group,
+        observer: group === GROUP ? node.observed : new Observed(),
+        ...(this.options.webhooks && { webhooks: this.options.webhooks }),
+      }),
       links: {
         send: (letter) => this.links.send(letter),
         tellClock: (to, message) => {
           if (this.telling(to)) this.links.tellClock(node.actor, to, message);
         },
         forward: (to, batch) => this.links.forward(process, to, batch),
+        hasLetGo: async (to, seat, group) => (await this.nodes.get(to)?.running.part?.hasLetGo(seat, group)) === true,
       },
       onUnknownGroup: (group) => node.unknownGroups.push(group),
       onFailed: (error) => node.fatal.push(error),

@@ -4,7 +4,7 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { getHeapSpaceStatistics } from 'node:v8';
-import { keepYoungGenerationSmall } from '../../cli/serve.js';
+import { keepYoungGenerationSmall } from '../../cli/heap.js';
 
 if (process.argv[2] === 'bounded') keepYoungGenerationSmall();
 let largest = 0;

@@ -47,6 +47,20 @@ async function withMetrics(body: (metrics: Metrics) => Promise<void>): Promise<v
   }
 }
 
+/** Gives each metric a series that has none from the start. */
+function giveSeries(metrics: Metrics): void {
+  metrics.clockSkew.set({ peer: 2 }, 1);
+  metrics.peerLinks.set({ peer: 2 }, 'open');
+  const { raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex } = metrics;
+  const ofRaft = [raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex];
+  for (const gauge of [...ofRaft, metrics.streamBytes, metrics.logBeginIndex, metrics.firstCounter])
+    gauge.set({ stream: 'a' }, 1);
+  for (const gauge of [metrics.matchIndex, metrics.replicationLag]) gauge.set({ stream: 'a', peer: 2 }, 1);
+  const { lag, inFlight, parked, redelivered, skipped } = metrics.consumerGroups;
+  for (const gauge of [lag, inFlight, parked]) gauge.set({ stream: 'a', group: 'billing' }, 1);
+  for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });
+}
+
 /** The rows of docs/metrics.md: name, kind, labels, meaning. */
 function documented(): string[][] {
   const page = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8');
@@ -78,13 +92,7 @@ describe('metrics', () => {
 
   it('each is in docs/metrics.md with its kind, labels and help text, and nothing else is', () =>
     withMetrics(async (metrics) => {
-      metrics.clockSkew.set({ peer: 2 }, 1);
-      metrics.matchIndex.set({ peer: 2 }, 1);
-      metrics.replicationLag.set({ peer: 2 }, 1);
-      metrics.peerLinks.set({ peer: 2 }, 'open');
-      const { lag, inFlight, parked, redelivered, skipped } = metrics.consumerGroups;
-      for (const gauge of [lag, inFlight, parked]) gauge.set({ group: 'billing' }, 1);
-      for (const counter of [redelivered, skipped]) counter.inc({ group: 'billing' });
+      giveSeries(metrics);
       const ours = familiesOf(await text(metrics)).filter(({ name }) => name.startsWith('flotilla_'));
       const expected = ours.map(({ name, type, labels, help }) => [
         name,
@@ -95,15 +103,25 @@ describe('metrics', () => {
       assert.deepEqual(documented().toSorted(), expected.toSorted());
     }));
 
-  it('no label but the closed sets and the peer', () =>
+  it('no label but closed sets, peers, streams and their groups', () =>
     withMetrics(async (metrics) => {
-      metrics.peerLinks.set({ peer: 2 }, 'refused');
+      giveSeries(metrics);
       const labels = new Set(
         familiesOf(await text(metrics)).flatMap((family) =>
           family.name.startsWith('flotilla_') ? [...family.labels] : [],
         ),
       );
-      assert.deepEqual([...labels].sort(), ['code', 'le', 'peer', 'role', 'state', 'type']);
+      assert.deepEqual([...labels].sort(), [
+        'action',
+        'code',
+        'group',
+        'le',
+        'peer',
+        'role',
+        'state',
+        'stream',
+        'type',
+      ]);
     }));
 
   it('counters of closed sets stand at 0 from the start, so that the first increase is seen', () =>
@@ -138,23 +156,20 @@ describe('metrics', () => {
       }
     }));
 
-  it('exactly one role is 1', () =>
+  it('streams are counted by role, and each role is there from the start', () =>
     withMetrics(async (metrics) => {
-      for (const role of RAFT_ROLES) {
-        metrics.raftRole.set(role);
-        const lines = (await text(metrics)).split('\n').filter((line) => line.startsWith('flotilla_raft_role{'));
-        assert.equal(lines.length, RAFT_ROLES.length);
-        assert.deepEqual(
-          lines.filter((line) => line.endsWith(' 1')),
-          [`flotilla_raft_role{role="${role}"} 1`],
-        );
-      }
+      metrics.streams.set('leader', 3);
+      const lines = (await text(metrics)).split('\n').filter((line) => line.startsWith('flotilla_streams{'));
+      assert.deepEqual(
+        lines,
+        RAFT_ROLES.map((role) => `flotilla_streams{role="${role}"} ${role === 'leader' ? 3 : 0}`),
+      );
     }));
 
   it('a peer that is forgotten leaves no series behind', () =>
     withMetrics(async (metrics) => {
-      metrics.replicationLag.set({ peer: 2 }, 7);
-      assert.match(await text(metrics), /replication_lag_entries\{peer="2"\} 7/);
+      metrics.replicationLag.set({ stream: 'a', peer: 2 }, 7);
+      assert.match(await text(metrics), /replication_lag_entries\{stream="a",peer="2"\} 7/);
       metrics.replicationLag.reset();
       assert.doesNotMatch(await text(metrics), /peer="2"/);
     }));
@@ -162,9 +177,9 @@ describe('metrics', () => {
   it('mirrors run at each scrape, before anything is read', () =>
     withMetrics(async (metrics) => {
       let term = 0;
-      metrics.onCollect(() => metrics.raftTerm.set(++term));
+      metrics.onCollect(() => metrics.raftGroups.set(++term));
       await text(metrics);
-      assert.match(await text(metrics), /^flotilla_raft_term 2$/m);
+      assert.match(await text(metrics), /^flotilla_raft_groups 2$/m);
     }));
 
   it('two nodes of one process count apart', () =>
@@ -181,9 +196,9 @@ describe('event-loop delay', () => {
     const monitor = new EventLoopMonitor();
     try {
       // Some quiet samples first: the median is that of a node that is not stalled.
-      const untilMs = performance.now() + 400;
+      const untilMs = performance.now() + 1000;
       while (performance.now() < untilMs) await new Promise((resolve) => setTimeout(resolve, 5));
-      const stallEndsMs = performance.now() + 120;
+      const stallEndsMs = performance.now() + 200;
       while (performance.now() < stallEndsMs);
       let read = monitor.read();
       for (let tries = 0; tries < 100 && read.maxSeconds < 0.05; tries++) {

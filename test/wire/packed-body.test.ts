@@ -84,7 +84,7 @@ describe('a packed body that enters', () => {
     ['another count', { ...twoEvents({}), count: 3 }, /^packed\.count: it is 3, but the body has 2 events/],
     ['a system namespace', events({ namespace: '/$a' }), /^events\[1\]\.namespace: .*the system's/],
     ['a namespace with a control character', events({ namespace: '/\n' }), /^events\[1\]\.namespace: .*control/],
-    ['an empty namespace', events({ namespace: '' }), /^events\[1\]\.namespace: .*empty/],
+    ['a blank namespace', events({ namespace: ' ' }), /^events\[1\]\.namespace: .*white space/],
     ['a long namespace', events({ namespace: 'a'.repeat(1025) }), /^events\[1\]\.namespace: .*1024/],
     ['an event too large', events({ data: Buffer.alloc(1001) }), /^events\[1\]\.data: 1001 bytes/, 'MESSAGE_TOO_LARGE'],
     [

@@ -19,6 +19,11 @@ export class AnswerTimeout {
     return performance.now() < this.lengthenedUntilMs ? this.lengthenedMs : LIMITS.clientOverdueMs;
   }
 
+  /** The same for what only a leader can say: where that is lost, there is another one by then. */
+  get leaderMs(): number {
+    return this.ms * 1.5;
+  }
+
   /** A node has answered in time: it is not the network that is slow. */
   answered(): void {
     if (performance.now() >= this.lengthenedUntilMs) this.tooSlow = 0;

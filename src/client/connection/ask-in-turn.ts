@@ -2,13 +2,18 @@ import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, RpcClient, type RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { type AttemptOptions, Attempts, type ClientContext, KEEPALIVE } from './attempts.js';
-import { linkSignals } from './signals.js';
+import { type CallOptions, linkSignals, signalOf } from './signals.js';
 
 export interface AskOptions extends AttemptOptions {
-  /** How long one attempt at a change may take, at most. */
+  /** How long one attempt may take; default: a read until its answer is overdue, a change as long as there is time. */
   readonly attemptMs?: number;
   /** Whether it goes on after a failure that the table of errors calls final. */
   readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
+}
+
+/** To ask twice is to ask once: a change whose outcome is unknown is asked for again. */
+export function repeatable(options: CallOptions): AskOptions {
+  return { signal: signalOf(options), goesOn: ({ uncertain }) => uncertain };
 }
 
 /** Makes a call with one answer at one node after another: a change that was begun is never asked for twice. */
@@ -19,7 +24,7 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
   request: RequestOf<Service, Name>,
   options: AskOptions = {},
 ): Promise<ResponseOf<Service, Name>> {
-  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, goesOn } = options;
+  const { isRead = false, attemptMs, goesOn } = options;
   const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
     const attempts = new Attempts(context, { isRead, signal });
@@ -27,7 +32,8 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
     for (;;) {
       try {
         if (!isRead) await requireAnswer(context, attempts, signal);
-        const timeoutMs = isRead ? attempts.overdueMs : Math.min(attempts.leftMs, attemptMs);
+        const longestMs = attemptMs ?? (isRead ? attempts.overdueMs() : Number.POSITIVE_INFINITY);
+        const timeoutMs = Math.min(attempts.leftMs, longestMs);
         const call = { timeoutMs, signal };
         const response = await askOnce(context, attempts.address, service, name, request, call);
         attempts.contact();
@@ -47,20 +53,16 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
  * that has just answered.
  */
 async function requireAnswer(context: ClientContext, attempts: Attempts, signal: AbortSignal): Promise<void> {
-  const { address, overdueMs: timeoutMs } = attempts;
+  const { address } = attempts;
+  const timeoutMs = attempts.overdueMs();
   try {
-    await askOnce(
-      context,
-      address,
-      proto.ClusterServiceDefinition,
-      'getStatus',
-      { localOnly: true },
-      { timeoutMs, signal },
-    );
+    await askOnce(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, { timeoutMs, signal });
   } catch (error) {
     const cause = toFlotillaError(error);
-    if (!cause.uncertain) throw cause;
-    throw new FlotillaError('UNREACHABLE', `${address} does not answer: ${cause.message}`, { cause });
+    if (cause.uncertain)
+      throw new FlotillaError('UNREACHABLE', `${address} does not answer: ${cause.message}`, { cause });
+    // That is an answer, too, and what is asked for may need no credential.
+    if (cause.code !== 'UNAUTHENTICATED') throw cause;
   }
   attempts.contact();
 }

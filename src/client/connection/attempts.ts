@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import type { EventLimits } from '../../event/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
 import { AnswerTimeout } from './answer-timeout.js';
 import type { Hosts } from './hosts.js';
+import { requireUnstopped } from './signals.js';
 
 /** What all calls of a client share. */
 export interface ClientContext {
@@ -12,7 +12,6 @@ export interface ClientContext {
   readonly cluster: ClusterPin;
   readonly stream: string;
   readonly followLeader: boolean;
-  readonly limits: EventLimits;
   /** A call fails after this time without getting any further … */
   readonly timeoutMs: number;
   /** … and after this one where no node has answered at all. */
@@ -74,6 +73,10 @@ export class Attempts {
   private readonly backOff = new BackOff();
   private readonly answerTimeout: AnswerTimeout;
   private lastProgressMs = performance.now();
+  /** Since when there are failures, after the last progress, that time makes final. */
+  private runsOutSinceMs: number | undefined;
+  /** Time does not make the last failure final. */
+  private isEndless = false;
   /** When the node was asked that has not answered. */
   private askedMs: number | undefined = performance.now();
   private answered = false;
@@ -88,14 +91,15 @@ export class Attempts {
     this.throwIfStopped();
   }
 
-  /** How long the node that is asked now may take, before another one is asked. */
-  get overdueMs(): number {
-    return Math.ceil(Math.min(this.leftMs, this.answerTimeout.ms));
+  /** How long the node that is asked now may take, before another one is asked; or so many `times` as long. */
+  overdueMs(times = 1): number {
+    return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
   }
 
   /** What is left of the call's time. */
   get leftMs(): number {
-    return Math.max(1, this.lastProgressMs + this.patienceMs - performance.now());
+    if (this.isEndless) return Number.POSITIVE_INFINITY;
+    return Math.max(1, (this.runsOutSinceMs ?? this.lastProgressMs) + this.patienceMs - performance.now());
   }
 
   /** The node has answered. */
@@ -110,13 +114,14 @@ export class Attempts {
   progress(): void {
     this.backOff.succeeded();
     this.reason = undefined;
+    this.runsOutSinceMs = undefined;
+    this.isEndless = false;
     this.lastProgressMs = performance.now();
   }
 
   throwIfStopped(): void {
     if (this.context.closing.aborted) throw clientClosed();
-    if (this.options.signal?.aborted === true)
-      throw new FlotillaError('CANCELLED', 'the call was stopped by its signal');
+    requireUnstopped(this.options.signal);
   }
 
   /** After a failed attempt: waits, and chooses the next node. Throws where the failure is final. */
@@ -132,10 +137,17 @@ export class Attempts {
     if (this.reason === undefined || !isSilence(failure)) this.reason = failure;
     // Further calls do not begin with it.
     if (isSilence(failure)) hosts.failed(this.address);
-    if (!isEndless && performance.now() - this.lastProgressMs >= this.patienceMs)
+    // The time of an outage before it does not count: the node that is back may not be as far as the others yet.
+    if (!isEndless) this.runsOutSinceMs ??= this.isEndless ? performance.now() : this.lastProgressMs;
+    this.isEndless = isEndless;
+    const { retryAfterMs = 0 } = failure;
+    if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
       throw isSilence(this.reason) ? unreachableError(hosts, this.reason) : this.reason;
-    this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
-    await sleep(this.backOff.nextMs(), undefined, { signal }).catch(() => this.throwIfStopped());
+    // Each node has a rate limit of its own: it is not got round by asking the next one.
+    if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
+    await sleep(Math.max(retryAfterMs, this.backOff.nextMs()), undefined, { signal }).catch(() =>
+      this.throwIfStopped(),
+    );
     this.askedMs = performance.now();
   }
 
@@ -158,14 +170,9 @@ function isSilence({ code }: FlotillaError): boolean {
 
 /** What a client says that found no node at all. */
 export function unreachableError(hosts: Hosts, cause: unknown): FlotillaError {
-  // Only the reason helps that stands in grpc-js's sentence: "connect ECONNREFUSED 127.0.0.1:3000".
-  const reason = messageOf(cause)
-    .replace(/^.*Last error: (Error: )?/s, '')
-    .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
-  const hint = reason.startsWith('Protocol error')
-    ? 'what answers is no gRPC: is it the HTTP port of a node?'
-    : 'is one running there?';
-  return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint} ${reason}`, {
+  const reason = messageOf(cause).replace(/^.*can't be reached: /s, '');
+  const hint = reason.startsWith('what answers') ? '' : 'is one running there? ';
+  return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint}${reason}`, {
     cause,
   });
 }

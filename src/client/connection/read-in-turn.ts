@@ -67,8 +67,9 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
       };
       if (read.beginsAtOnce !== true) call.onHeaders(begun);
       try {
-        await connected(client, call, attempts.overdueMs);
-        if (!hasBegun) overdue = cancelIn(attempts.overdueMs, call, client.address);
+        await connected(client, call, attempts.overdueMs());
+        // Pings tell that it is there: it may wait for the next leader.
+        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(2), call, client.address);
         for await (const response of call) {
           if (!hasBegun) begun();
           const item = read.take(response, client.address);

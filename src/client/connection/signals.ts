@@ -1,4 +1,6 @@
 import { setMaxListeners } from 'node:events';
+import { FlotillaError } from '../../base/index.js';
+import { cancelWith } from '../../rpc/index.js';
 import { checkOptions } from '../arguments.js';
 
 /** What every call takes. */
@@ -15,6 +17,32 @@ export function signalOf(options: CallOptions): AbortSignal | undefined {
   checkOptions(options, { signal: 'signal' });
   return options.signal;
 }
+
+/** Throws CANCELLED where there is no need to begin. */
+export function requireUnstopped(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw new FlotillaError('CANCELLED', STOPPED);
+}
+
+/** An answer, or a rejection with `code` where the signal is aborted before it is there. */
+export async function unlessStopped<Answer>(
+  answer: Promise<Answer>,
+  signal: AbortSignal | undefined,
+  code: 'CANCELLED' | 'OUTCOME_UNKNOWN',
+): Promise<Answer> {
+  if (signal === undefined) return await answer;
+  setMaxListeners(0, signal);
+  let release = (): void => undefined;
+  const stopped = new Promise<never>((_, reject) => {
+    release = cancelWith(signal, () => reject(new FlotillaError(code, STOPPED)));
+  });
+  try {
+    return await Promise.race([answer, stopped]);
+  } finally {
+    release();
+  }
+}
+
+const STOPPED = 'the call was stopped by its signal';
 
 /**
  * A signal that is aborted with the first of others, and the means to let go of these. `AbortSignal.any` leaves

@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkOptions, checkText } from '../arguments.js';
-import { type AskOptions, askInTurn } from '../connection/ask-in-turn.js';
+import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
 import { Attempts, type ClientContext, clientClosed } from '../connection/attempts.js';
 import { type CallOptions, linkSignals, signalOf } from '../connection/signals.js';
 import type { EventInput } from '../produce/event-input.js';
@@ -100,9 +100,11 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * answered for by itself stays as it said.
    *
    * Resolves once `signal` has ended it, and the handler is done; else it goes on through every change of the leader.
-   * Rejects where the group is deleted, or has other settings, and when the client is closed.
+   * Rejects where the group is deleted, or has other settings, when the client is closed, and with what `onFailure`
+   * throws.
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
+    if (typeof handler !== 'function') throw invalidArgument('handler: it must be a function');
     checkOptions(options, { signal: 'signal', onFailure: 'function' });
     const { concurrency = CONCURRENCY, signal: ending, onFailure = warnOnce(this.name) } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
@@ -148,29 +150,43 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     /** The node that did not answer last, and whether it is the leader, whose events have to come by way of another. */
     let silent = '';
     let isPassedOn = false;
+    let thrown: { readonly error: unknown } | undefined;
     while (!isStopped()) {
       const membership = new Membership(this.context, attempts.address);
-      const end = (): void => void Promise.all(busy).then(() => membership.close(stopped()));
+      const end = async (): Promise<void> => {
+        // A handler that aborts the signal at once is not among them yet, and some events may still be on their way.
+        do await Promise.all(busy);
+        while (busy.size > 0);
+        membership.close(stopped());
+      };
       signal?.addEventListener('abort', end, { once: true });
       try {
         await membership.follow(
-          { group: this.name, leaderOnly: this.context.followLeader && !isPassedOn },
-          attempts.overdueMs,
+          {
+            group: this.name,
+            leaderOnly: this.context.followLeader && !isPassedOn,
+            credit: concurrency,
+          },
+          attempts.overdueMs(),
           () => {
             attempts.contact();
             attempts.progress();
-            membership.grant(concurrency);
           },
           (delivered) => {
             const delivery = new Delivery(membership, delivered, this.form);
-            const work = this.handle(handler, delivery, options).then(() => {
-              busy.delete(work);
-              if (!isStopped()) membership.grant(1);
-            });
+            const work = this.handle(handler, delivery, options, () => {
+              if (!isStopped()) membership.welcome();
+            })
+              .catch((error: unknown) => {
+                thrown = { error };
+                membership.close(stopped());
+              })
+              .then(() => void busy.delete(work));
             busy.add(work);
           },
         );
       } catch (error) {
+        if (thrown !== undefined) throw thrown.error;
         if (isStopped()) break;
         const failure = toFlotillaError(error);
         const { leader, code } = failure;
@@ -186,20 +202,30 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     }
   }
 
-  /** Never rejects. */
+  /** Calls `onHandled` when the next event may come. Rejects only with what `onFailure` throws. */
   private async handle(
     handler: (delivery: Delivery<Out, In>) => unknown,
     delivery: Delivery<Out, In>,
     { onFailure }: RunOptions<Out, In>,
+    onHandled: () => void,
   ): Promise<void> {
+    const failed = async (error: unknown): Promise<void> => {
+      try {
+        onFailure?.(error, delivery);
+      } finally {
+        // Where the event is not with this member any more, it comes again anyway.
+        if (!delivery.isSettled) await delivery.retry().catch(() => undefined);
+      }
+    };
     try {
       await handler(delivery);
-      if (!delivery.isSettled) await delivery.acknowledge();
     } catch (error) {
-      onFailure?.(error, delivery);
-      // Where the event is not with this member any more, it comes again anyway.
-      if (!delivery.isSettled) await delivery.retry().catch(() => undefined);
+      await failed(error);
+      onHandled();
+      return;
     }
+    onHandled();
+    if (!delivery.isSettled) await delivery.acknowledge().catch(failed);
   }
 }
 
@@ -217,9 +243,4 @@ function warnOnce(group: string): (error: unknown) => void {
 
 function stopped(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the member was stopped by its signal');
-}
-
-/** To ask twice is to ask once: a change whose outcome is unknown is asked for again. */
-function repeatable(options: CallOptions): AskOptions {
-  return { signal: signalOf(options), goesOn: ({ uncertain }) => uncertain };
 }

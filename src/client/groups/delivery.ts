@@ -1,12 +1,13 @@
 import { toFlotillaError } from '../../base/index.js';
-import type { AppendConditions } from '../produce/append-options.js';
+import { type CallOptions, requireUnstopped, signalOf, unlessStopped } from '../connection/signals.js';
+import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
 
 /** What becomes of an event that a member could not deal with. */
-export interface RetryOptions {
+export interface RetryOptions extends CallOptions {
   /** It comes again after so long, to any member. Default: as the group's back-off says. */
   readonly afterMs?: number | undefined;
 }
@@ -24,7 +25,7 @@ export interface Answers {
   acknowledge(id: number): Promise<void>;
   refuse(id: number, next: RetryOptions | { readonly parkedFor: string }): Promise<void>;
   extend(id: number): Promise<void>;
-  respond(to: Delivered, events: readonly EventInput[], conditions?: AppendConditions): Promise<Receipt>;
+  respond(to: Delivered, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
 }
 
 /**
@@ -58,38 +59,43 @@ export class Delivery<Out = Event, In = EventInput> {
   }
 
   /** It is done: it never comes again. */
-  acknowledge(): Promise<void> {
-    return this.settle(this.answers.acknowledge(this.id));
+  acknowledge(options?: CallOptions): Promise<void> {
+    return this.settle(() => this.answers.acknowledge(this.id), options);
   }
 
   /** It could not be dealt with now. */
   retry(options: RetryOptions = {}): Promise<void> {
-    return this.settle(this.answers.refuse(this.id, options));
+    return this.settle(() => this.answers.refuse(this.id, options), options);
   }
 
   /** It can't be dealt with at all: a copy of it is kept below `/$parked/GROUP`, with the reason. */
-  park(reason: string): Promise<void> {
-    return this.settle(this.answers.refuse(this.id, { parkedFor: reason }));
+  park(reason: string, options?: CallOptions): Promise<void> {
+    return this.settle(() => this.answers.refuse(this.id, { parkedFor: reason }), options);
   }
 
   /** It takes longer: the member holds it for another time-out. */
-  extend(): Promise<void> {
-    return this.answers.extend(this.id);
+  async extend(options: CallOptions = {}): Promise<void> {
+    const signal = signalOf(options);
+    requireUnstopped(signal);
+    await unlessStopped(this.answers.extend(this.id), signal, 'OUTCOME_UNKNOWN');
   }
 
   /**
    * Acknowledges it and appends what came of it in one step: both, or neither. So an event is answered once, however
    * often it was delivered. The events name it as their parent, unless they have another.
    */
-  async respond(events: readonly In[], conditions?: AppendConditions): Promise<Receipt> {
+  async respond(events: readonly In[], options?: AppendOptions): Promise<Receipt> {
     const { id, attempt, source: event } = this;
-    return await this.settle(this.answers.respond({ id, attempt, event }, this.form.encode(events), conditions));
+    const inputs = this.form.encode(events);
+    return await this.settle(() => this.answers.respond({ id, attempt, event }, inputs, options), options);
   }
 
-  private async settle<Result>(answer: Promise<Result>): Promise<Result> {
+  private async settle<Result>(answer: () => Promise<Result>, options?: CallOptions): Promise<Result> {
+    const signal = options === undefined ? undefined : signalOf(options);
+    requireUnstopped(signal);
     this.isSettled = true;
     try {
-      return await answer;
+      return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
     } catch (error) {
       // What was certainly refused has changed nothing: the event still waits for an answer.
       this.isSettled = toFlotillaError(error).uncertain;

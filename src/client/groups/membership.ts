@@ -1,13 +1,14 @@
-import { FlotillaError, isErrorCode, toFlotillaError } from '../../base/index.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
-import { conditionsToProto, eventFromProto, packBody, proto } from '../../wire/index.js';
+import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
 import { type ClientContext, KEEPALIVE } from '../connection/attempts.js';
 import { connected } from '../connection/read-in-turn.js';
 import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { Receipt } from '../produce/receipt.js';
-import { plainEvent } from '../read/event.js';
+import { eventsOfPacks, plainEvent } from '../read/event.js';
 import type { Answers, Delivered, RetryOptions } from './delivery.js';
 
 interface Waiting {
@@ -20,10 +21,11 @@ export class Membership implements Answers {
   private readonly context: ClientContext;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
   private readonly call: ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
-  private readonly waiting = new Map<number, Waiting>();
+  private readonly waiting = new Map<string, Waiting>();
   /** Of this turn of the event loop: they travel together. */
   private acknowledged: number[] = [];
-  private acknowledging: Promise<unknown> = Promise.resolve();
+  private credit = 0;
+  private sending: Promise<void> | undefined;
   private lastRequest = 0;
   private isClosed = false;
 
@@ -35,20 +37,19 @@ export class Membership implements Answers {
 
   /** Joins, and hands out what comes until the connection ends. Rejects with why. */
   async follow(
-    join: { readonly group: string; readonly leaderOnly: boolean },
+    { credit, ...join }: { readonly group: string; readonly leaderOnly: boolean; readonly credit: number },
     timeoutMs: number,
     onJoined: () => void,
     onDelivery: (delivered: Delivered) => void,
   ): Promise<void> {
     try {
       await connected(this.client, this.call, timeoutMs);
-      void this.call.send({ request: { $case: 'join', value: { stream: this.context.stream, ...join } } });
+      const value = { stream: this.context.stream, packed: true, ...join };
+      void this.call.send({ request: { $case: 'join', value }, credit });
       await this.call.receive(({ response }) => {
         if (response?.$case === 'joined') onJoined();
         else if (response?.$case === 'settled') this.settled(response.value);
-        else if (response?.$case === 'deliveries')
-          for (const { deliveryId, attempt, event } of response.value.deliveries)
-            if (event !== undefined) onDelivery({ id: deliveryId, attempt, event: plainEvent(eventFromProto(event)) });
+        else for (const delivered of deliveredBy(response)) onDelivery(delivered);
       });
       throw new FlotillaError('UNREACHABLE', `${this.client.address} ended the membership`);
     } catch (error) {
@@ -58,8 +59,10 @@ export class Membership implements Answers {
     }
   }
 
-  grant(credit: number): void {
-    void this.call.send({ request: { $case: 'credit', value: credit } });
+  /** One event more is welcome. */
+  welcome(): void {
+    this.credit++;
+    void this.send();
   }
 
   /** What has no answer comes again, or is done: who knows. */
@@ -76,27 +79,42 @@ export class Membership implements Answers {
     this.client.close();
   }
 
-  async acknowledge(id: number): Promise<void> {
-    if (this.acknowledged.push(id) === 1)
-      this.acknowledging = new Promise((resolve) => setImmediate(resolve)).then(() =>
-        this.ask(this.acknowledged.splice(0).map(done)),
-      );
-    await this.acknowledging;
+  acknowledge(id: number): Promise<void> {
+    this.acknowledged.push(id);
+    return this.send();
+  }
+
+  /** Resolves when what this turn of the event loop has acknowledged is confirmed. */
+  private send(): Promise<void> {
+    this.sending ??= new Promise((resolve) => setImmediate(resolve)).then(async () => {
+      this.sending = undefined;
+      const answers = doneWith(this.acknowledged.splice(0));
+      if (answers.length > 0) await this.ask(answers);
+      // An answer that went out meanwhile may have taken it along.
+      else if (this.credit > 0) void this.call.send({ request: undefined, credit: this.takeCredit() });
+    });
+    return this.sending;
+  }
+
+  private takeCredit(): number {
+    const { credit } = this;
+    this.credit = 0;
+    return credit;
   }
 
   async refuse(id: number, next: RetryOptions | { readonly parkedFor: string }): Promise<void> {
-    await this.ask([{ deliveryId: id, outcome: outcomeOf(next) }]);
+    await this.ask([{ deliveryId: id, more: 0, outcome: outcomeOf(next) }]);
   }
 
   async extend(id: number): Promise<void> {
-    await this.ask([{ deliveryId: id, outcome: { $case: 'extend', value: true } }]);
+    await this.ask([{ deliveryId: id, more: 0, outcome: { $case: 'extend', value: true } }]);
   }
 
   async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    const events = toNewEvents(inputs, this.context.limits, parseEventId(event.id, 'event.id'));
+    const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
     checkCallSize(events);
     const { body, count, checksum } = packBody(events);
-    const receipt = await this.ask([done(id)], {
+    const receipt = await this.askInTime(doneWith([id]), {
       stream: this.context.stream,
       events: [],
       packed: { body, count, checksum },
@@ -107,15 +125,30 @@ export class Membership implements Answers {
     return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
   }
 
+  /** Waits as long as the node asks for where the caller is over a rate limit, and there is time. */
+  private async askInTime(answers: proto.Answer[], append: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+    const untilMs = performance.now() + this.context.timeoutMs;
+    for (;;) {
+      try {
+        return await this.ask(answers, append);
+      } catch (error) {
+        const { retryAfterMs = Number.POSITIVE_INFINITY } = toFlotillaError(error);
+        if (performance.now() + retryAfterMs > untilMs) throw error;
+        await sleep(retryAfterMs);
+      }
+    }
+  }
+
   private ask(answers: proto.Answer[], append?: proto.AppendRequest): Promise<proto.Receipt | undefined> {
-    const requestId = ++this.lastRequest;
+    const requestId = String(++this.lastRequest);
     return new Promise((resolve, reject) => {
       if (this.isClosed) {
         reject(new FlotillaError('DELIVERY_EXPIRED', 'the connection to the group was lost: the event comes again'));
         return;
       }
       this.waiting.set(requestId, { resolve, reject });
-      void this.call.send({ request: { $case: 'settlement', value: { requestId, answers, append } } });
+      const value = { requestId, answers, append };
+      void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
     });
   }
 
@@ -126,13 +159,30 @@ export class Membership implements Answers {
       waiting?.resolve(outcome?.value);
       return;
     }
-    const { code, message } = outcome.value;
-    waiting?.reject(new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message));
+    waiting?.reject(failureFromProto(outcome.value));
   }
 }
 
-function done(deliveryId: number): proto.Answer {
-  return { deliveryId, outcome: { $case: 'done', value: true } };
+function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
+  if (response?.$case === 'packed') {
+    const { firstDeliveryId, gathered } = response.value;
+    return eventsOfPacks([gathered]).map((event, at) => ({ id: firstDeliveryId + at, attempt: 1, event }));
+  }
+  if (response?.$case !== 'deliveries') return [];
+  return response.value.deliveries.flatMap(({ deliveryId: id, attempt, event }) =>
+    event === undefined ? [] : [{ id, attempt, event: plainEvent(eventFromProto(event)) }],
+  );
+}
+
+/** One answer for all deliveries whose numbers follow one another. */
+function doneWith(ids: readonly number[]): proto.Answer[] {
+  const answers: proto.Answer[] = [];
+  for (const deliveryId of ids.toSorted((left, right) => left - right)) {
+    const last = answers.at(-1);
+    if (last !== undefined && deliveryId === last.deliveryId + last.more + 1) last.more++;
+    else answers.push({ deliveryId, more: 0, outcome: { $case: 'done', value: true } });
+  }
+  return answers;
 }
 
 function outcomeOf(next: RetryOptions | { readonly parkedFor: string }): proto.Answer['outcome'] {

@@ -6,7 +6,7 @@ import {
   literalGlob,
   parseEventId,
 } from '../../event/index.js';
-import { checkOptions, checkTexts } from '../arguments.js';
+import { checkOptions, checkText, checkTexts } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 
 /** The newest event that a caller knows of a namespace. */
@@ -53,6 +53,7 @@ function isList(value: ExpectedLast | readonly ExpectedLast[]): value is readonl
 function conditionOf(last: ExpectedLast): ConditionTerms {
   checkOptions(last, { namespace: 'string' }, 'expectLast');
   const { namespace, id } = last;
+  checkText(namespace, 'expectLast.namespace');
   checkNamespace(namespace, 'expectLast.namespace');
   if (id !== null && typeof id !== 'string')
     throw invalidArgument('expectLast.id: it must be the id of an event, or null where there is none yet');

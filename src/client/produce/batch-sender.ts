@@ -139,7 +139,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node has passed on what is in flight to the former leader, which may never answer.
     this.answers.end();
-    this.answers.begin(LIMITS.clientListenMs);
+    this.answers.begin(LIMITS.clientFormerLeaderMs);
   }
 
   onEnd(link: ProduceLink, error: FlotillaError, answers = false): void {
@@ -266,7 +266,7 @@ export class BatchSender implements ProduceLinkEvents {
       batch.maybeProposed = false;
       return true;
     }
-    const parts = batch.split();
+    const parts = batch.split(error.message);
     if (parts.length === 1) this.pending.reject(batch, error);
     // One of the calls is to blame; alone, it gets its own answer.
     else this.pending.drop(batch, parts);

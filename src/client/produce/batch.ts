@@ -128,14 +128,27 @@ export class Batch {
   }
 
   /**
-   * Its calls in two batches, or in the only one that there can be: for where one of them was refused, and which is not
-   * known. The one to blame is alone after a few steps, and most of the others still travel together.
+   * Its calls in several batches, or in the only one that there can be, for where one of them was refused. Where the
+   * refusal names an event, such as `events[3]`, the call of that one is alone. Else it is after a few steps: each
+   * halves the batch.
    */
-  split(): Batch[] {
-    const middle = Math.ceil(this.calls.length / 2);
-    return [this.calls.slice(0, middle), this.calls.slice(middle)]
+  split(refusal: string): Batch[] {
+    const named = /\bevents\[(\d+)\]/.exec(refusal)?.[1];
+    const blamed = named === undefined ? -1 : this.callOf(Number(named));
+    const ends = blamed === -1 ? [Math.ceil(this.calls.length / 2)] : [blamed, blamed + 1];
+    return [0, ...ends]
+      .map((begin, part) => this.calls.slice(begin, ends[part]))
       .filter(({ length }) => length > 0)
       .map((calls) => new Batch(calls));
+  }
+
+  /** Position of the call that has an event; -1: there is no such event. */
+  private callOf(position: number): number {
+    let end = 0;
+    return this.calls.findIndex(({ events }) => {
+      end += events.length;
+      return position < end;
+    });
   }
 
   private events(): readonly NewEvent[] {

@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { checkNewEvent, type EventId, type EventLimits, type NewEvent, parseEventId } from '../../event/index.js';
+import { checkNewEvent, type EventId, type NewEvent, parseEventId, sizeOf } from '../../event/index.js';
 import { encodePayload } from '../../wire/index.js';
 
 /** An event as a program hands it to the client. */
@@ -26,11 +26,14 @@ const COLUMN_BYTES = 16;
 
 const NO_DATA = new Uint8Array(0);
 
+/** What any node may take; what the one at hand takes, it says itself. */
+const LARGEST = { eventDataBytes: LIMITS.eventDataBytesMax };
+
 /**
  * Checks an event and makes it ready to be encoded; `parentId` is its parent, unless it has another. Throws
  * INVALID_ARGUMENT or MESSAGE_TOO_LARGE, which name `field`.
  */
-export function toNewEvent(input: EventInput, limits: EventLimits, field: string, parentId?: EventId): NewEvent {
+export function toNewEvent(input: EventInput, field: string, parentId?: EventId): NewEvent {
   checkInput(input, field);
   const { data } = input;
   const isValue = data !== undefined && typeof data !== 'string' && !(data instanceof Uint8Array);
@@ -44,43 +47,30 @@ export function toNewEvent(input: EventInput, limits: EventLimits, field: string
     metadata: metadataOf(input.metadata),
   };
   checkTypes(event, field);
-  checkNewEvent(event, limits, field);
+  checkNewEvent(event, LARGEST, field);
   return event;
 }
 
 /** {@link toNewEvent} for each; an error names the event as `events[3]`. */
-export function toNewEvents(inputs: readonly EventInput[], limits: EventLimits, parentId?: EventId): NewEvent[] {
+export function toNewEvents(inputs: readonly EventInput[], parentId?: EventId): NewEvent[] {
   if (!Array.isArray(inputs)) throw invalidArgument('events: they must be an array');
   const events: NewEvent[] = [];
   try {
-    for (const input of inputs) events.push(toNewEvent(input, limits, 'event', parentId));
+    for (const input of inputs) events.push(toNewEvent(input, 'event', parentId));
   } catch {
     // The name with its number is made only for the one event that needs it: this throws the same again.
     const position = events.length;
-    toNewEvent(inputs[position], limits, `events[${position}]`);
+    toNewEvent(inputs[position], `events[${position}]`);
     throw new FlotillaError('INTERNAL', `events[${position}]: refused once, and not again`);
   }
   return events;
-}
-
-/** About what an event takes up in an encoded batch. */
-function encodedBytes(event: NewEvent): number {
-  let bytes =
-    COLUMN_BYTES +
-    event.namespace.length +
-    event.data.byteLength +
-    (event.type?.length ?? 0) +
-    (event.contentType?.length ?? 0);
-  if (event.metadata === undefined) return bytes;
-  for (const [key, value] of event.metadata) bytes += key.length + value.length;
-  return bytes;
 }
 
 /** About what the events of one call take up in a batch. Throws where they are none, or more than a batch may have. */
 export function checkCallSize(events: readonly NewEvent[]): number {
   const count = events.length;
   let bytes = 0;
-  for (const event of events) bytes += encodedBytes(event);
+  for (const event of events) bytes += COLUMN_BYTES + sizeOf(event);
   if (count === 0) throw invalidArgument('events: there is none; append at least one');
   if (count > LIMITS.eventsPerBatch) {
     throw invalidArgument(`events: ${count} are more than the ${LIMITS.eventsPerBatch} that one atomic batch may have`);

@@ -44,6 +44,8 @@ export class LinkKeeper {
   private state: State = { name: 'idle' };
   /** Before the first contact the search ends soon: the addresses may be wrong altogether. */
   private searchEndsMs: number | undefined;
+  /** Why the first attempt of the search has failed: the last one may have had no time left to find out anything. */
+  private unreachableBecause: FlotillaError | undefined;
   private refusedSinceMs: number | undefined;
   /** Since when hosts of another cluster are met, and none that takes batches. */
   private foreignSinceMs: number | undefined;
@@ -69,7 +71,7 @@ export class LinkKeeper {
 
   /** How long an answer may take before another node is asked. */
   get overdueMs(): number {
-    return this.answerTimeout.ms;
+    return this.answerTimeout.leaderMs;
   }
 
   get draining(): boolean {
@@ -100,7 +102,7 @@ export class LinkKeeper {
       name: 'draining',
       link,
       next: undefined,
-      pauseMs: listens ? LIMITS.clientListenMs : this.pauseAfter(link),
+      pauseMs: listens ? LIMITS.clientListenMs : this.pauseAfter(link, error),
       listens,
     };
   }
@@ -146,12 +148,21 @@ export class LinkKeeper {
     if (error.code === 'FOREIGN_NODE') this.metForeign(error);
     const next = this.state.name === 'draining' ? this.state.next : undefined;
     this.chooseHost(link.address, error, answers);
-    if (next !== undefined && next.endedWith === undefined) this.take(next);
-    else this.pause(this.pauseAfter(link));
+    // A follower that owed an answer may have waited for its leader: that one is not asked next.
+    if (!answers && this.leader !== undefined) this.options.hosts.failed(this.leader);
+    // `next` goes to the node that led when it was opened. Where another one leads, that node may be silent.
+    const stillLeads = error.leader === undefined || error.leader === next?.address;
+    if (next !== undefined && next.endedWith === undefined && stillLeads) {
+      this.take(next);
+    } else {
+      next?.close();
+      this.pause(this.pauseAfter(link, error));
+    }
   }
 
-  /** Another node is asked at once, the first time; then after a pause. */
-  private pauseAfter({ address }: ProduceLink): number {
+  /** Another node is asked at once, the first time; then after a pause, or as long as the node asks for. */
+  private pauseAfter({ address }: ProduceLink, { retryAfterMs }: FlotillaError): number {
+    if (retryAfterMs !== undefined) return retryAfterMs;
     const isFirst = this.backOff.failuresInRow === 0;
     const pauseMs = this.backOff.nextMs();
     return isFirst && this.options.hosts.preferred !== address ? 0 : pauseMs;
@@ -164,7 +175,7 @@ export class LinkKeeper {
       return;
     this.following = true;
     try {
-      this.goOver(await this.options.openLink(address, this.overdueMs));
+      this.goOver(await this.options.openLink(address, this.answerTimeout.ms));
     } catch {
       // Its address may not lead there from here, say out of a container's network: the nodes forward then.
       this.avoid(address);
@@ -202,7 +213,7 @@ export class LinkKeeper {
     this.state = connecting;
     const askedMs = performance.now();
     this.searchEndsMs ??= askedMs + this.options.connectTimeoutMs;
-    const timeoutMs = Math.ceil(Math.min(this.overdueMs, Math.max(1, this.searchEndsMs - askedMs)));
+    const timeoutMs = Math.ceil(Math.min(this.answerTimeout.ms, Math.max(1, this.searchEndsMs - askedMs)));
     try {
       const link = await this.options.openLink(address, timeoutMs);
       if (this.state === connecting) this.opened(link);
@@ -224,6 +235,7 @@ export class LinkKeeper {
       return;
     }
     this.searchEndsMs = Number.POSITIVE_INFINITY;
+    this.unreachableBecause = undefined;
     this.state = { name: 'open', link };
     this.options.onReady();
   }
@@ -232,9 +244,12 @@ export class LinkKeeper {
     this.options.onFailedAttempt(error);
     this.options.hosts.failed(address);
     this.pause(this.backOff.nextMs());
+    this.unreachableBecause ??= error;
     if (performance.now() < (this.searchEndsMs ?? Number.POSITIVE_INFINITY)) return;
+    const reason = unreachableError(this.options.hosts, this.unreachableBecause);
     this.searchEndsMs = undefined;
-    this.options.onUnreachable(unreachableError(this.options.hosts, error));
+    this.unreachableBecause = undefined;
+    this.options.onUnreachable(reason);
   }
 
   private pause(pauseMs: number, listening?: ProduceLink): void {

@@ -1,6 +1,6 @@
-import { FlotillaError, isErrorCode, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
-import { conditionsToProto, proto } from '../../wire/index.js';
+import { conditionsToProto, failureFromProto, proto } from '../../wire/index.js';
 import { type ClientContext, KEEPALIVE } from '../connection/attempts.js';
 import { connected } from '../connection/read-in-turn.js';
 import type { Batch } from './batch.js';
@@ -123,7 +123,7 @@ export class RpcProduceLink implements ProduceLink {
         this.events.onLeader(this, outcome.value.address, outcome.value.members);
         return;
       case 'failure':
-        this.events.onFailure(this, Number(requestId), errorOf(outcome.value));
+        this.events.onFailure(this, Number(requestId), failureFromProto(outcome.value));
         return;
       default: {
         const why = `${this.address} answered with something that this version does not know`;
@@ -131,9 +131,4 @@ export class RpcProduceLink implements ProduceLink {
       }
     }
   }
-}
-
-/** A code that this version doesn't know says nothing certain. */
-function errorOf({ code, message, leader }: proto.Failure): FlotillaError {
-  return new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message, { leader: leader || undefined });
 }

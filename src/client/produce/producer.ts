@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
-import { type EventLimits, type NewEvent, parseEventId } from '../../event/index.js';
+import { type NewEvent, parseEventId } from '../../event/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import type { ClientContext } from '../connection/attempts.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { type CallOptions, signalOf, unlessStopped } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { type AppendOptions, conditionsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
@@ -26,14 +26,12 @@ export class Producer implements AsyncDisposable {
   /** Takes what has conditions, where the others need not keep their order with it. */
   private conditional: BatchSender | undefined;
   private readonly context: ClientContext;
-  private readonly limits: EventLimits;
   private readonly onClosed: () => void;
 
   /** @internal Made by FlotillaClient. */
   constructor(context: ClientContext, identity: ProducerIdentity, onClosed: () => void) {
     this.name = identity.name;
     this.context = context;
-    this.limits = context.limits;
     this.onClosed = onClosed;
     const callsPerBatch = identity.name === '' ? LIMITS.eventsPerBatch : 1;
     this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedNumbering(identity, pending));
@@ -64,7 +62,7 @@ export class Producer implements AsyncDisposable {
    * remember it any more.
    */
   produce(event: EventInput, options?: CallOptions): Promise<Receipt> {
-    return this.submit(() => [toNewEvent(event, this.limits, 'event')], options);
+    return this.submit(() => [toNewEvent(event, 'event')], options);
   }
 
   /**
@@ -74,7 +72,7 @@ export class Producer implements AsyncDisposable {
    * CONDITION_FAILED. Unless the producer has a name, such calls keep no order with others.
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.submit(() => toNewEvents(events, this.limits), options);
+    return this.submit(() => toNewEvents(events), options);
   }
 
   /**
@@ -85,7 +83,7 @@ export class Producer implements AsyncDisposable {
     return this.submit(() => {
       checkOptions(event, {}, 'event');
       checkText(event.id, 'event.id');
-      return toNewEvents(events, this.limits, parseEventId(event.id, 'event.id'));
+      return toNewEvents(events, parseEventId(event.id, 'event.id'));
     }, options);
   }
 
@@ -95,8 +93,10 @@ export class Producer implements AsyncDisposable {
   }
 
   /** Undefined where {@link writable}; else a promise of that. */
-  drained(): Promise<void> | undefined {
-    return this.senders.find(({ pending }) => !pending.writable)?.pending.drained();
+  drained(options: CallOptions = {}): Promise<void> | undefined {
+    const signal = signalOf(options);
+    const drained = this.senders.find(({ pending }) => !pending.writable)?.pending.drained();
+    return drained === undefined ? undefined : unlessStopped(drained, signal, 'CANCELLED');
   }
 
   /** Takes nothing more in, waits until every call has its answer, and disconnects. The stream still remembers it. */

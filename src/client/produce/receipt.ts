@@ -15,8 +15,8 @@ export class Receipt {
   /** The stream's incarnation: 32 hexadecimal digits. */
   readonly incarnation: string;
   /**
-   * Positions, from 0 on, of the events that break a schema of the stream. They are in the stream below `/$dead`, with
-   * the reason in their metadata.
+   * Positions, from 0 on, of the events that break a schema of the stream, or have no namespace. They are in the stream
+   * below `/$dead`, with the reason in their metadata.
    */
   readonly deadLetters: readonly number[];
   private readonly first: EventId;

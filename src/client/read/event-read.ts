@@ -1,11 +1,11 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkChannelName, parseEventId } from '../../event/index.js';
-import { eventFromProto, proto } from '../../wire/index.js';
+import { eventFromProto, nonDurableFromProto, proto } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
 import type { Leniency } from '../connection/attempts.js';
 import { CallbackFailure, type ResumableRead } from '../connection/read-in-turn.js';
 import { countOf, idOf, timeOf } from './bounds.js';
-import { type Event, eventsOfBatches, eventsOfPacks, plainEvent } from './event.js';
+import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
 import { type FilterOptions, filterOf } from './filter-options.js';
 
 /** What to read of a stream, and how. */
@@ -38,6 +38,13 @@ export interface ReadOptions extends FilterOptions {
   readonly last?: number | undefined;
   /** Only in a tail: begin after the end of the stream, with what comes from now on. */
   readonly fromNow?: boolean | undefined;
+  /**
+   * In a tail: also events that are not stored, as they come, from `onCaughtUp` on. Their `id` is empty, and they count
+   * neither for `limit` nor as a position to go on from.
+   */
+  readonly nonDurable?: boolean | undefined;
+  /** So many events that are not stored were dropped, because they were not taken soon enough. */
+  readonly onDropped?: ((count: number) => void) | undefined;
   /** Go on with new events instead of ending where the stream ended when the read began. */
   readonly tail?: boolean | undefined;
   /**
@@ -65,6 +72,8 @@ const OPTIONS = {
   endAt: 'string',
   backwards: 'boolean',
   fromNow: 'boolean',
+  nonDurable: 'boolean',
+  onDropped: 'function',
   tail: 'boolean',
   onStarted: 'function',
   onCaughtUp: 'function',
@@ -149,6 +158,11 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
       case 'caughtUp':
         callBack(() => this.options.onCaughtUp?.());
         return undefined;
+      case 'nonDurable': {
+        const { events, dropped } = content.value;
+        if (dropped > 0) callBack(() => this.options.onDropped?.(dropped));
+        return events.map((event) => nonDurableEvent(nonDurableFromProto(event)));
+      }
       case 'events':
         return this.wantedOf(content.value.events.map((event) => plainEvent(eventFromProto(event))));
       case 'batches':
@@ -272,6 +286,7 @@ function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
     last: countOf(options.last, 'last'),
     tail: options.tail === true,
     fromNow: options.fromNow === true,
+    nonDurable: options.nonDurable === true,
     consistency: consistency === undefined ? proto.Consistency.UNSPECIFIED : CONSISTENCIES[consistency],
     packed: true,
     incarnation: '',

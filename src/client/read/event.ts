@@ -1,13 +1,21 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js';
-import { type EventId, formatEventId, type Event as PlainEvent, readBatch } from '../../event/index.js';
+import {
+  type EventId,
+  formatEventId,
+  type Event as PlainEvent,
+  type NonDurableEvent as PlainNonDurableEvent,
+  readBatch,
+} from '../../event/index.js';
 import {
   type BodyReader,
   decodePayload,
   type EventJson,
   eventToJson,
   GatheredEvents,
+  type NonDurableEventJson,
+  nonDurableToJson,
   openStoredBatch,
 } from '../../wire/index.js';
 
@@ -26,7 +34,7 @@ const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
  * look at costs nothing.
  */
 export class Event {
-  /** 1, 2, 3 … in the stream's order. */
+  /** 1, 2, 3 … in the stream's order; 0 for an event that is not stored. */
   readonly counter: number;
   /** The node that took the event in from its producer. */
   readonly actor: number;
@@ -44,9 +52,14 @@ export class Event {
     this.timestampMs = timestampMs;
   }
 
-  /** 25 digits; a position to resume a read after. */
+  /** 25 digits; a position to resume a read after. Empty for an event that is not stored. */
   get id(): string {
-    return formatEventId(this.eventId);
+    return this.durable ? formatEventId(this.eventId) : '';
+  }
+
+  /** Whether the event is stored. Others come only to a tail that asks for them. */
+  get durable(): boolean {
+    return this.counter > 0;
   }
 
   private get eventId(): EventId {
@@ -111,28 +124,41 @@ export class Event {
   }
 
   /** The event's JSON form: id, parentId, namespace, timestamp, type, contentType, metadata, data or dataBase64. */
-  toJSON(): EventJson {
-    return eventToJson(this.source.eventAt(this.position, this.eventId, this.timestampMs));
+  toJSON(): EventJson | NonDurableEventJson {
+    const { source, position, timestampMs } = this;
+    if (this.durable) return eventToJson(source.eventAt(position, this.eventId, timestampMs));
+    return nonDurableToJson(source.eventAt(position, NO_ID, timestampMs));
   }
 
   /** So that `console.log(event)` shows the event and not where its parts are kept. */
-  [Symbol.for('nodejs.util.inspect.custom')](): EventJson {
+  [Symbol.for('nodejs.util.inspect.custom')](): EventJson | NonDurableEventJson {
     return this.toJSON();
   }
 }
 
+/** Stands in for that of an event that is not stored, and is not shown. */
+const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
+
 /** An event that came by itself instead of in an encoded batch. */
 export function plainEvent(event: PlainEvent): Event {
-  const source: EventSource = {
+  return new Event(sourceOf(event), 0, event.id.counter, event.id.actor, event.timestampMs);
+}
+
+/** An event that is not stored. */
+export function nonDurableEvent(event: PlainNonDurableEvent): Event {
+  return new Event(sourceOf(event), 0, 0, 0, event.timestampMs);
+}
+
+function sourceOf(event: PlainNonDurableEvent): EventSource {
+  return {
     namespaceOf: () => event.namespace,
     dataOf: () => event.data,
     parentOf: () => event.parentId,
     typeOf: () => event.type,
     contentTypeOf: () => event.contentType,
     metadataOf: () => event.metadata,
-    eventAt: () => event,
+    eventAt: (_, id) => ({ ...event, id }),
   };
-  return new Event(source, 0, event.id.counter, event.id.actor, event.timestampMs);
 }
 
 /** The events of stored batches. Throws DATA_LOSS where one arrived damaged. */

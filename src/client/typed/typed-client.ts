@@ -1,4 +1,4 @@
-import { Aggregate, type Evolve } from '../aggregate.js';
+import { Aggregate, type AggregateScope, type Evolve } from '../aggregate.js';
 import { checkOptions } from '../arguments.js';
 import type { ClientContext } from '../connection/attempts.js';
 import type { CallOptions } from '../connection/signals.js';
@@ -19,9 +19,18 @@ type WithGlob<Options, Glob extends string> = Omit<Options, 'glob'> & {
   readonly glob?: Glob | readonly Glob[] | undefined;
 };
 
+type GlobOf<Scope extends AggregateScope> = Scope extends string
+  ? Scope | `${Scope}/**`
+  : Scope extends { readonly glob: infer Glob extends string | readonly string[] }
+    ? Glob extends readonly string[]
+      ? Glob[number]
+      : Glob
+    : never;
+
 /** What is needed of a FlotillaClient. */
 interface UntypedClient {
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
+  publish(events: readonly EventInput[], options?: CallOptions): Promise<number>;
   read(options?: ReadOptions): EventIterator;
   get(id: string, options?: CallOptions): Promise<Event>;
 }
@@ -52,6 +61,11 @@ export class TypedClient<Schemas extends EventSchemas> {
     return await this.client.append(this.events.encode(events), options);
   }
 
+  /** Hands events to those who are listening now: see {@link FlotillaClient.publish}. */
+  async publish(events: readonly InputAt<Schemas>[], options?: CallOptions): Promise<number> {
+    return await this.client.publish(this.events.encode(events), options);
+  }
+
   /**
    * Reads the events that are defined, or those that a glob selects: see {@link FlotillaClient.read}. One that isn't
    * what was defined ends the read with UNEXPECTED_EVENT.
@@ -79,13 +93,13 @@ export class TypedClient<Schemas extends EventSchemas> {
     return new ConsumerGroup(this.context, name, this.selecting(options), this.formOf<Glob>());
   }
 
-  /** What the events at and below a namespace come to: see {@link FlotillaClient.aggregate}. */
-  aggregate<const Namespace extends string, State>(
-    namespace: Namespace,
+  /** What events come to: see {@link FlotillaClient.aggregate}. */
+  aggregate<const Scope extends AggregateScope, State>(
+    of: Scope,
     initial: State,
-    evolve: Evolve<State, EventAt<Schemas, Namespace | `${Namespace}/**`>>,
-  ): Aggregate<State, EventAt<Schemas, Namespace | `${Namespace}/**`>, InputAt<Schemas>> {
-    return new Aggregate(this.client, this.formOf<Namespace | `${Namespace}/**`>(), { namespace, initial, evolve });
+    evolve: Evolve<State, EventAt<Schemas, GlobOf<Scope>>>,
+  ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>> {
+    return new Aggregate(this.client, this.formOf<GlobOf<Scope>>(), { of, initial, evolve });
   }
 
   private selecting<Options extends object>(options: Options & { readonly glob?: unknown }): Options {

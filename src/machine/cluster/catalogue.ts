@@ -1,5 +1,5 @@
 import { type ActorId, firstWhere, type GroupId, type Seat } from '../../base/index.js';
-import type { StreamSettings } from '../stream/index.js';
+import type { InitialSettings } from '../stream/index.js';
 
 /** A stream of the cluster, and the Raft group that it runs on. */
 export interface CatalogueEntry {
@@ -11,7 +11,9 @@ export interface CatalogueEntry {
   /** Absent: it is on every member. */
   readonly placement?: Placement;
   /** What its first leader gives it; absent: none. What is in force is in the stream's own log. */
-  readonly initialSettings?: StreamSettings;
+  readonly initialSettings?: InitialSettings;
+  /** The member that fills it with a backup: until it has, nobody else has a replica. Absent: the stream is there. */
+  readonly restoredBy?: ActorId;
 }
 
 /** Where the replicas of a stream are. */
@@ -20,12 +22,19 @@ export interface Placement {
   readonly wanted: number;
   /** The actors that have one, or are to get one. */
   readonly replicas: readonly ActorId[];
-  /** The members of its group before the first record: wherever a replica is made, it begins with these. */
+  /** Of these, the one that leads where it can. */
+  readonly leader: ActorId;
+  /**
+   * The members of its group before the first record, none for a stream that was restored: a replica of one of them
+   * begins with these …
+   */
   readonly founders: readonly Seat[];
+  /** … but for the replicas that came later: a founder from which the stream has moved away is one like others. */
+  readonly later: readonly ActorId[];
 }
 
 /** A stream that is to be made: what the machine makes of it is a {@link CatalogueEntry}. */
-export interface NewStream extends Pick<CatalogueEntry, 'name' | 'incarnation' | 'initialSettings'> {
+export interface NewStream extends Pick<CatalogueEntry, 'name' | 'incarnation' | 'initialSettings' | 'restoredBy'> {
   readonly replicas: number;
   /** Members that could not be reached: they get a replica only where there is nobody else. */
   readonly away: readonly ActorId[];

@@ -1,16 +1,21 @@
 import type { ActorId, GroupId, Member, Seat, Voucher } from '../../base/index.js';
 import { encodeContent } from '../content.js';
 import type { Command } from '../state-machine.js';
+import type { AccountName, Accounts, ApiKey, NewPassword, NewSecret, User } from './accounts.js';
 import type { CatalogueEntry, NewStream } from './catalogue.js';
 
 /** A member, as the cluster's state has it. */
 export interface ClusterMember extends Member {
   /** It is being taken out of every group's configuration; absent: it stays. */
   readonly isLeaving?: true;
+  /** The leader has not been linked with it for long: others get what it has of streams; absent: it is there. */
+  readonly isAway?: true;
+  /** An operator wants it to lead nothing; absent: it may. */
+  readonly isDrained?: true;
 }
 
 /** What the cluster's committed records have led to. */
-export interface ClusterState {
+export interface ClusterState extends Accounts {
   /** 32 hexadecimal digits; empty until the founding record has taken effect. */
   readonly clusterId: string;
   /** The version whose kinds of records may be proposed: every member knows them. Never goes back. */
@@ -33,6 +38,20 @@ export interface StreamOfGroup {
   readonly group: GroupId;
 }
 
+/** What has become of a stream that a member was to fill with a backup. */
+export interface RestoredStream extends StreamOfGroup {
+  /** All of it is there; else none of it will be. */
+  readonly isWhole: boolean;
+}
+
+export interface AwayMember extends Seat {
+  readonly isAway: boolean;
+}
+
+export interface DrainedMember extends Seat {
+  readonly isDrained: boolean;
+}
+
 export interface TakenIn {
   readonly member: Member;
   readonly voucher: Voucher;
@@ -48,11 +67,25 @@ export interface ClusterContents {
   readonly 'member-leaving': Seat;
   /** No configuration names it any more. */
   readonly 'member-left': Seat;
+  /** A member has been gone for long, or is there again. */
+  readonly 'member-away': AwayMember;
+  /** A member is to lead nothing, or may lead again. */
+  readonly 'member-drained': DrainedMember;
   readonly 'active-version': { readonly version: number };
   /** A stream begins, on a group and on members that the state chooses. */
   readonly stream: NewStream;
   /** A stream ends, with all that it holds; its name is free. */
   readonly 'stream-deleted': StreamOfGroup;
+  /** A stream that was being restored can be used, or there is no such stream any more. */
+  readonly 'stream-restored': RestoredStream;
+  /** Members get an even share of the streams, and of leading them. */
+  readonly balance: Readonly<Record<string, never>>;
+  readonly 'api-key': ApiKey;
+  readonly 'api-key-secret': NewSecret;
+  readonly 'api-key-revoked': AccountName;
+  readonly user: User;
+  readonly 'user-password': NewPassword;
+  readonly 'user-deleted': AccountName;
 }
 
 export type ClusterKind = keyof ClusterContents;
@@ -72,7 +105,19 @@ export type ClusterCommand =
   | { [Kind in Exclude<ClusterKind, 'member'>]: CommandOf<Kind> }[Exclude<ClusterKind, 'member'>];
 
 /** Those that the state may refuse. */
-const CONDITIONAL: ReadonlySet<ClusterKind> = new Set(['member', 'member-leaving', 'stream', 'stream-deleted']);
+const CONDITIONAL: ReadonlySet<ClusterKind> = new Set([
+  'member',
+  'member-leaving',
+  'stream',
+  'stream-deleted',
+  'stream-restored',
+  'api-key',
+  'api-key-secret',
+  'api-key-revoked',
+  'user',
+  'user-password',
+  'user-deleted',
+]);
 
 /**
  * The others are appended whatever the state is: where such a command has nothing to say any more, it changes nothing.

@@ -1,5 +1,6 @@
 import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameSeat } from '../../base/index.js';
 import type { Admission, CommandPlace, Decision, MachineKind } from '../state-machine.js';
+import { type AccountName, accountNamed, refusalOfAccount, wrongPassword } from './accounts.js';
 import { type NewStream, streamNamed, streamOf } from './catalogue.js';
 import type { ClusterCommand, ClusterState, MemberCommand } from './cluster-commands.js';
 import { ClusterMachine } from './cluster-machine.js';
@@ -49,9 +50,35 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
         ? invalidArgument(`stream "${entry.name}" belongs to the cluster and can't be deleted`)
         : undefined;
     }
+    case 'stream-restored':
+      return streamOf(state, command.content.group)?.restoredBy === undefined
+        ? new FlotillaError('NOT_FOUND', 'the stream is not being restored any more')
+        : undefined;
+    case 'api-key':
+      return refusalOfAccount('API key', state.apiKeys, command.content);
+    case 'api-key-secret':
+    case 'api-key-revoked':
+      return accountNamed(state.apiKeys, command.content.name) === undefined
+        ? new FlotillaError('NOT_FOUND', `there is no API key ${JSON.stringify(command.content.name)}`)
+        : undefined;
+    case 'user':
+      return refusalOfAccount('user', state.users, command.content);
+    case 'user-password': {
+      const { name, replaces } = command.content;
+      if (replaces !== undefined)
+        return accountNamed(state.users, name)?.passwordHash === replaces ? undefined : wrongPassword();
+      return refusalOfAbsent(state, command.content);
+    }
+    case 'user-deleted':
+      return refusalOfAbsent(state, command.content);
     default:
       return undefined;
   }
+}
+
+function refusalOfAbsent({ users }: ClusterState, { name }: AccountName): FlotillaError | undefined {
+  if (accountNamed(users, name) !== undefined) return undefined;
+  return new FlotillaError('NOT_FOUND', `there is no user ${JSON.stringify(name)}`);
 }
 
 function refusalOfStream({ name }: NewStream, state: ClusterState): FlotillaError | undefined {

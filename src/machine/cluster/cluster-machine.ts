@@ -13,16 +13,20 @@ import {
 import { decodeContent, encodeContent } from '../content.js';
 import { FIRST_VERSION, type StreamRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
+import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
 import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';
 import type {
+  AwayMember,
   ClusterContents,
   ClusterKind,
   ClusterMember,
   ClusterState,
+  DrainedMember,
   Founding,
+  RestoredStream,
   TakenIn,
 } from './cluster-commands.js';
-import { replicasFor, withReplicas } from './placement.js';
+import { balanced, placeFor, withLeaders } from './placement.js';
 
 /** What the records of the cluster's group mean: the members, the active version and the catalogue of streams. */
 export class ClusterMachine implements StateMachine {
@@ -35,7 +39,7 @@ export class ClusterMachine implements StateMachine {
   }
 
   static initial(): ClusterMachine {
-    const nothing = { members: [], vouchers: [], streams: [], nextGroup: groupId(1) };
+    const nothing = { members: [], vouchers: [], streams: [], nextGroup: groupId(1), apiKeys: [], users: [] };
     return new ClusterMachine({ clusterId: '', activeVersion: FIRST_VERSION, ...nothing }, logIndex(0));
   }
 
@@ -46,8 +50,7 @@ export class ClusterMachine implements StateMachine {
   }
 
   encode(): Uint8Array {
-    const { clusterId, activeVersion, members, vouchers, streams, nextGroup } = this.current;
-    return encodeContent({ index: this.index, clusterId, activeVersion, members, vouchers, streams, nextGroup });
+    return encodeContent({ index: this.index, ...this.current });
   }
 
   get appliedIndex(): LogIndex {
@@ -79,19 +82,46 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
     case 'cluster':
       return founded(state, contentOf(kind, payload));
     case 'member':
-      return withReplicas(takenIn(state, contentOf(kind, payload)));
+      return balanced(takenIn(state, contentOf(kind, payload)));
     case 'member-address':
       return moved(state, contentOf(kind, payload));
     case 'member-leaving':
-      return withReplicas(leaving(state, contentOf(kind, payload)));
+      return balanced(leaving(state, contentOf(kind, payload)));
     case 'member-left':
       return left(state, contentOf(kind, payload));
+    case 'member-away':
+      return balanced(away(state, contentOf(kind, payload)));
+    case 'member-drained':
+      return withLeaders(drained(state, contentOf(kind, payload)));
     case 'active-version':
       return activated(state, contentOf(kind, payload).version);
     case 'stream':
       return created(state, contentOf(kind, payload));
     case 'stream-deleted':
       return deleted(state, contentOf(kind, payload).group);
+    case 'stream-restored':
+      return restored(state, contentOf(kind, payload));
+    case 'balance':
+      return balanced(state);
+    case 'api-key':
+      return { ...state, apiKeys: [...state.apiKeys, contentOf(kind, payload)] };
+    case 'api-key-secret':
+      return { ...state, apiKeys: rotated(state.apiKeys, contentOf(kind, payload)) };
+    case 'api-key-revoked': {
+      const revoked = accountNamed(state.apiKeys, contentOf(kind, payload).name);
+      return { ...state, apiKeys: state.apiKeys.filter((each) => each !== revoked) };
+    }
+    case 'user':
+      return { ...state, users: [...state.users, contentOf(kind, payload)] };
+    case 'user-password': {
+      const { name, passwordHash } = contentOf(kind, payload);
+      const changed = accountNamed(state.users, name);
+      return { ...state, users: state.users.map((each) => (each === changed ? { ...each, passwordHash } : each)) };
+    }
+    case 'user-deleted': {
+      const deleted = accountNamed(state.users, contentOf(kind, payload).name);
+      return { ...state, users: state.users.filter((each) => each !== deleted) };
+    }
     default:
       throw new AssertionFailure(`a ${kind satisfies StreamRecordKind} record is none of the cluster's`);
   }
@@ -111,11 +141,13 @@ function founded(state: ClusterState, { clusterId, members, streams }: Founding)
 /** The admission has let in only a name that was free. */
 function created(state: ClusterState, { replicas: wanted, away, ...stream }: NewStream): ClusterState {
   const group = state.nextGroup;
-  const replicas = replicasFor(state, wanted, away);
+  const { restoredBy } = stream;
+  const place = placeFor(state, wanted, away, restoredBy);
+  // The replicas of a restored stream are copies of the first one, which has its members from that node.
   const founders = state.members
-    .filter(({ actor }) => replicas.includes(actor))
+    .filter(({ actor }) => restoredBy === undefined && place.replicas.includes(actor))
     .map(({ actor, instance }) => ({ actor, instance }));
-  const entry: CatalogueEntry = { ...stream, group, placement: { wanted, replicas, founders } };
+  const entry: CatalogueEntry = { ...stream, group, placement: { ...place, founders } };
   return { ...state, streams: [...state.streams, entry], nextGroup: groupId(group + 1) };
 }
 
@@ -123,6 +155,23 @@ function created(state: ClusterState, { replicas: wanted, away, ...stream }: New
 function deleted(state: ClusterState, group: GroupId): ClusterState {
   if (streamOf(state, group) === undefined) return state;
   return { ...state, streams: state.streams.filter((entry) => entry.group !== group) };
+}
+
+/** The admission has let it in only where the stream is being restored. */
+function restored(state: ClusterState, { group, isWhole }: RestoredStream): ClusterState {
+  const entry = streamOf(state, group);
+  if (entry === undefined || !isWhole) return deleted(state, group);
+  const { restoredBy: _, ...whole } = entry;
+  return { ...state, streams: state.streams.map((each) => (each === entry ? whole : each)) };
+}
+
+function rotated(apiKeys: readonly ApiKey[], { name, hash, previousUntilMs: untilMs }: NewSecret): ApiKey[] {
+  const named = accountNamed(apiKeys, name);
+  return apiKeys.map((key) => {
+    if (key !== named) return key;
+    const earlier = (key.previous ?? []).map((each) => ({ ...each, untilMs: Math.min(each.untilMs, untilMs) }));
+    return { ...key, hash, previous: [...earlier, { hash: key.hash, untilMs }].slice(-LIMITS.previousSecrets) };
+  });
 }
 
 /** A node takes the place of whatever had its actor id before. */
@@ -143,6 +192,14 @@ function moved(state: ClusterState, member: Member): ClusterState {
 
 function leaving(state: ClusterState, seat: Seat): ClusterState {
   return withMember(state, seat, (known) => (known.isLeaving ? known : { ...known, isLeaving: true }));
+}
+
+function away(state: ClusterState, { isAway, ...seat }: AwayMember): ClusterState {
+  return withMember(state, seat, ({ isAway: was, ...known }) => (isAway ? { ...known, isAway } : known));
+}
+
+function drained(state: ClusterState, { isDrained, ...seat }: DrainedMember): ClusterState {
+  return withMember(state, seat, ({ isDrained: was, ...known }) => (isDrained ? { ...known, isDrained } : known));
 }
 
 function left(state: ClusterState, seat: Seat): ClusterState {

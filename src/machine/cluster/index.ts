@@ -1,5 +1,14 @@
 export { encodeContent } from '../content.js';
 export {
+  type Accounts,
+  type ApiKey,
+  accountNamed,
+  type NewPassword,
+  type NewSecret,
+  type User,
+  wrongPassword,
+} from './accounts.js';
+export {
   type CatalogueEntry,
   isHeldBy,
   type NewStream,
@@ -12,11 +21,13 @@ export {
   type ClusterMember,
   type ClusterState,
   clusterCommand,
+  type DrainedMember,
   type Founding,
   leavingCommand,
   type MemberCommand,
   memberCommand,
+  type RestoredStream,
 } from './cluster-commands.js';
 export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
 export { ClusterMachine } from './cluster-machine.js';
-export { replicasFor, withReplicas } from './placement.js';
+export { balanced, isDrained, movesBetween, type StreamMove, standingOf, successorsOf } from './placement.js';

@@ -1,6 +1,6 @@
-import type { ActorId } from '../../base/index.js';
-import type { CatalogueEntry } from './catalogue.js';
-import type { ClusterState } from './cluster-commands.js';
+import type { ActorId, GroupId } from '../../base/index.js';
+import { isHeldBy, type Placement, streamOf } from './catalogue.js';
+import type { ClusterMember, ClusterState } from './cluster-commands.js';
 
 /*
  * Where streams go. All members decide it for themselves, from the same state and with the same outcome: what these
@@ -9,48 +9,198 @@ import type { ClusterState } from './cluster-commands.js';
 
 type Placed = Pick<ClusterState, 'members' | 'streams'>;
 
-/** The actors for a new stream: those with the fewest replicas; of those that are `away` only where others lack. */
-export function replicasFor(state: Placed, wanted: number, away: readonly ActorId[]): ActorId[] {
-  const present = stayingIn(state).filter((actor) => !away.includes(actor));
-  const chosen = new Loads(state).least(present, wanted);
-  const missing = stayingIn(state).filter((actor) => !chosen.includes(actor));
-  return inOrder([...chosen, ...new Loads(state).least(missing, wanted - chosen.length)]);
+/**
+ * Gives a new stream to the members with the fewest replicas; to those `away` or drained only where others lack.
+ * `first`: the member that has it already, and leads it.
+ */
+export function placeFor(
+  state: Placed,
+  wanted: number,
+  away: readonly ActorId[],
+  first?: ActorId,
+): Omit<Placement, 'founders'> {
+  const { replicas: load, leaders } = loadsIn(state);
+  const { fit, there, staying } = standingOf(state.members, away);
+  const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, there, staying], load));
+  return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, there })), later: [] };
 }
 
 /**
- * After the members have changed: a stream that has lost a replica with one of them gets another, and one that has
- * fewer than it wants gets what there is. Nothing else moves.
+ * Gives each stream the replicas that it lacks, as after one of its members has left, and each member its share of the
+ * replicas and of leading. No more replicas move than have to.
  */
-export function withReplicas(state: ClusterState): ClusterState {
-  const staying = stayingIn(state);
-  const loads = new Loads(state);
-  let isNews = false;
-  const streams = state.streams.map((entry): CatalogueEntry => {
-    const { placement } = entry;
-    if (placement === undefined) return entry;
-    const kept = placement.replicas.filter((actor) => staying.includes(actor));
-    const candidates = staying.filter((actor) => !kept.includes(actor));
-    const added = loads.least(candidates, placement.wanted - kept.length);
-    // The last one stays where it is until somebody can take its place.
-    if ((kept.length === placement.replicas.length && added.length === 0) || kept.length + added.length === 0)
-      return entry;
-    isNews = true;
-    for (const actor of added) loads.add(actor);
-    return { ...entry, placement: { ...placement, replicas: inOrder([...kept, ...added]) } };
-  });
-  return isNews ? { ...state, streams } : state;
+export function balanced(state: ClusterState): ClusterState {
+  const standing = standingOf(state.members);
+  const { replicas: load } = loadsIn(state);
+  const complete = replaced(state, load, (placement) => completed(placement, standing, load));
+  const shares = sharesOf(standing.fit, load);
+  return withLeaders(replaced(complete, load, (placement) => levelled(placement, shares, load)));
 }
 
-/** How many replicas each member has, or is to get; those of streams that are everywhere make no difference. */
-class Loads {
-  private readonly replicas = new Map<ActorId, number>();
+/** Gives each member its share of leading, and nothing to lead to one that can't, while another has a replica. */
+export function withLeaders(state: ClusterState): ClusterState {
+  const standing = standingOf(state.members);
+  const { leaders } = loadsIn(state);
+  const next = placedAnew(state, (placement) => {
+    const candidates = candidatesIn(placement.replicas, standing);
+    const [leader, least] = [placement.leader, leaders.leastOf(candidates)];
+    if (candidates.includes(leader) && leaders.of(leader) - leaders.of(least) <= 1) return placement;
+    leaders.change([leader], [least]);
+    return { ...placement, leader: least };
+  });
+  // Each round brings the members closer together, so there is a last one.
+  return next === state ? state : withLeaders(next);
+}
 
-  constructor({ streams }: Placed) {
-    for (const { placement } of streams) for (const actor of placement?.replicas ?? []) this.add(actor);
+/** Those that are to lead a group in the place of a member, the first of them where it can; none: it goes on. */
+export function successorsOf(state: ClusterState, group: GroupId, leader: ActorId): readonly ActorId[] {
+  const stream = streamOf(state, group);
+  const preferred = [stream?.placement?.leader ?? leader].filter((actor) => actor !== leader);
+  if (!isDrained(state, leader)) return preferred;
+  const { fit } = standingOf(state.members);
+  return [...preferred, ...without(fit, preferred).filter((actor) => stream === undefined || isHeldBy(stream, actor))];
+}
+
+export function isDrained({ members }: Pick<ClusterState, 'members'>, actor: ActorId): boolean {
+  return members.some((member) => member.actor === actor && member.isDrained === true);
+}
+
+/** How a stream's place in one state differs from that in an earlier one. */
+export interface StreamMove {
+  readonly stream: string;
+  /** Members that lose their replica, and those that get one. */
+  readonly from: readonly ActorId[];
+  readonly to: readonly ActorId[];
+  /** Equal where that stays. */
+  readonly formerLeader: ActorId;
+  readonly leader: ActorId;
+}
+
+/** What has moved between two states, of the streams that are in both. */
+export function movesBetween(before: ClusterState, after: ClusterState): StreamMove[] {
+  return after.streams.flatMap(({ name: stream, group, placement }) => {
+    const was = streamOf(before, group)?.placement;
+    if (placement === undefined || was === undefined) return [];
+    const [from, to] = [without(was.replicas, placement.replicas), without(placement.replicas, was.replicas)];
+    const [formerLeader, leader] = [was.leader, placement.leader];
+    return from.length + to.length > 0 || leader !== formerLeader ? [{ stream, from, to, formerLeader, leader }] : [];
+  });
+}
+
+/** What can be asked of the members. Each list is a part of the next. */
+export interface Standing {
+  /** They can lead. */
+  readonly fit: readonly ActorId[];
+  /** Drained ones too. */
+  readonly there: readonly ActorId[];
+  /** Also those that are away. */
+  readonly staying: readonly ActorId[];
+}
+
+export function standingOf(members: readonly ClusterMember[], away: readonly ActorId[] = []): Standing {
+  const staying = members.filter(({ isLeaving }) => isLeaving !== true);
+  const there = staying.filter(({ actor, isAway }) => isAway !== true && !away.includes(actor));
+  const fit = there.filter(({ isDrained }) => isDrained !== true);
+  const actorsOf = (some: readonly ClusterMember[]): ActorId[] => some.map(({ actor }) => actor);
+  return { fit: actorsOf(fit), there: actorsOf(there), staying: actorsOf(staying) };
+}
+
+/** Those that are to lead a stream with these replicas; where none can, any of them. */
+function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standing, 'staying'>): readonly ActorId[] {
+  const among = [fit, there].map((actors) => replicas.filter((actor) => actors.includes(actor)));
+  return among.find(({ length }) => length > 0) ?? replicas;
+}
+
+/**
+ * A replica on a member that is away is given up where another member can take its place, and where there is a majority
+ * that can copy it.
+ */
+function completed({ replicas, wanted }: Placement, { fit, there, staying }: Standing, load: Load): readonly ActorId[] {
+  const held = replicas.filter((actor) => staying.includes(actor));
+  const reached = held.filter((actor) => there.includes(actor));
+  const isLost = 2 * (held.length - reached.length) >= replicas.length;
+  const next = filled(isLost ? held : reached, wanted, [fit, there, held], load);
+  // The last one stays where it is until somebody can take its place.
+  return next.length === 0 ? replicas : next;
+}
+
+/** Members that have more than their share give to those that have less. */
+function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>, load: Load): readonly ActorId[] {
+  const excess = (actor: ActorId): number => load.of(actor) - (shares.get(actor) ?? load.of(actor));
+  const givers = replicas.filter((actor) => excess(actor) > 0).sort((a, b) => excess(b) - excess(a));
+  if (givers.length === 0) return replicas;
+  const takers = [...shares.keys()]
+    .filter((actor) => excess(actor) < 0 && !replicas.includes(actor))
+    .sort((a, b) => excess(a) - excess(b));
+  const moved = Math.min(givers.length, takers.length);
+  return [...without(replicas, givers.slice(0, moved)), ...takers.slice(0, moved)];
+}
+
+/**
+ * How many replicas each member is to have. One pass over the streams gets there: as long as one member has more than
+ * its share and another less, some stream is on the first and not on the second.
+ */
+function sharesOf(actors: readonly ActorId[], load: Load): ReadonlyMap<ActorId, number> {
+  const total = actors.reduce((sum, actor) => sum + load.of(actor), 0);
+  const least = Math.floor(total / actors.length);
+  // Those that have most keep what can't be divided.
+  const withMore = total - least * actors.length;
+  const ascending = load.least(actors, actors.length);
+  return new Map(ascending.map((actor, at) => [actor, at < actors.length - withMore ? least : least + 1]));
+}
+
+/** Adds the least loaded of each tier, until there are as many as wanted, or no more. */
+function filled(
+  chosen: readonly ActorId[],
+  wanted: number,
+  tiers: readonly (readonly ActorId[])[],
+  load: Load,
+): readonly ActorId[] {
+  const all = [...chosen];
+  for (const tier of tiers) all.push(...load.least(without(tier, all), wanted - all.length));
+  return all;
+}
+
+function replaced(state: ClusterState, load: Load, choose: (placement: Placement) => readonly ActorId[]): ClusterState {
+  return placedAnew(state, (placement) => {
+    const replicas = inOrder(choose(placement));
+    const [added, removed] = [without(replicas, placement.replicas), without(placement.replicas, replicas)];
+    if (added.length + removed.length === 0) return placement;
+    load.change(removed, added);
+    return { ...placement, replicas, later: inOrder([...without(placement.later, removed), ...added]) };
+  });
+}
+
+/** The same state where all placements stay the same. */
+function placedAnew(state: ClusterState, change: (placement: Placement) => Placement): ClusterState {
+  const streams = state.streams.map((entry) => {
+    const placement = entry.placement && change(entry.placement);
+    return placement === undefined || placement === entry.placement ? entry : { ...entry, placement };
+  });
+  return streams.every((entry, position) => entry === state.streams[position]) ? state : { ...state, streams };
+}
+
+/** How many replicas each member has or is to get, and how many it is to lead; `default` does not count. */
+function loadsIn({ streams }: Placed): { readonly replicas: Load; readonly leaders: Load } {
+  const [replicas, leaders] = [new Load(), new Load()];
+  for (const { placement } of streams) {
+    if (placement === undefined) continue;
+    replicas.change([], placement.replicas);
+    leaders.change([], [placement.leader]);
+  }
+  return { replicas, leaders };
+}
+
+class Load {
+  private readonly counts = new Map<ActorId, number>();
+
+  of(actor: ActorId): number {
+    return this.counts.get(actor) ?? 0;
   }
 
-  add(actor: ActorId): void {
-    this.replicas.set(actor, this.of(actor) + 1);
+  change(removed: readonly ActorId[], added: readonly ActorId[]): void {
+    for (const actor of removed) this.counts.set(actor, this.of(actor) - 1);
+    for (const actor of added) this.counts.set(actor, this.of(actor) + 1);
   }
 
   /** At most `count` of these; of equals, the lower actor ids. */
@@ -59,13 +209,14 @@ class Loads {
     return [...actors].sort((a, b) => this.of(a) - this.of(b) || a - b).slice(0, count);
   }
 
-  private of(actor: ActorId): number {
-    return this.replicas.get(actor) ?? 0;
+  /** The first of equals. */
+  leastOf(actors: readonly ActorId[]): ActorId {
+    return actors.reduce((least, actor) => (this.of(actor) < this.of(least) ? actor : least));
   }
 }
 
-function stayingIn({ members }: Placed): ActorId[] {
-  return members.filter(({ isLeaving }) => isLeaving !== true).map(({ actor }) => actor);
+function without(actors: readonly ActorId[], others: readonly ActorId[]): ActorId[] {
+  return actors.filter((actor) => !others.includes(actor));
 }
 
 function inOrder(actors: readonly ActorId[]): ActorId[] {

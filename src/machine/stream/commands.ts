@@ -36,6 +36,11 @@ export type SettingsChanges = StreamSettings;
 
 export const NO_BOUND = -1;
 
+/** What a new stream begins with. */
+export interface InitialSettings extends StreamSettings {
+  readonly validation?: ValidationChanges;
+}
+
 /**
  * The content of a `settings` record: a change of one setting leaves those alone that another client changes at the
  * same time.
@@ -86,11 +91,7 @@ export function settingsAreEqual(one: StreamSettings, other: StreamSettings): bo
 }
 
 /** What comes of changes, undefined where there were no settings before. */
-export function changedSettings(
-  before: StreamSettings | undefined,
-  { changes, onlyFirst }: SettingsCommand,
-): StreamSettings {
-  if (before !== undefined && onlyFirst) return before;
+export function changedSettings(before: StreamSettings | undefined, changes: SettingsChanges): StreamSettings {
   const merged = { ...before, ...plainSettings(changes) };
   return Object.fromEntries(
     SETTING_NAMES.map((name) => [name, merged[name]]).filter(([, value]) => value !== undefined && value !== NO_BOUND),
@@ -162,6 +163,8 @@ export interface AppendCommand extends Command {
   readonly check: BatchCheck | undefined;
   /** What has become of events that a group was given: in force exactly where the batch is appended. */
   readonly progress: Progress | undefined;
+  /** The stream's own events, not those of a producer. */
+  readonly isOwn: boolean;
 }
 
 export interface Progress {
@@ -205,11 +208,11 @@ export interface GroupCommand extends Command {
 export type StreamCommand = AppendCommand | OpenCommand | GroupCommand | ChangeSettingsCommand | StateCommand;
 
 export type NewAppend = Pick<AppendCommand, 'body'> &
-  Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress'>>;
+  Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress' | 'isOwn'>>;
 
 export function appendCommand(
   actor: ActorId,
-  { body, stamp = NO_PRODUCER, guard, check, lastEvents, progress }: NewAppend,
+  { body, stamp = NO_PRODUCER, guard, check, lastEvents, progress, isOwn = false }: NewAppend,
 ): AppendCommand {
   return {
     kind: 'events',
@@ -222,6 +225,7 @@ export function appendCommand(
     guard,
     check,
     progress,
+    isOwn,
   };
 }
 

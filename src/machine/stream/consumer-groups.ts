@@ -1,6 +1,7 @@
 import { type Counter, firstWhere, LIMITS } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { StoredFilter } from './channels.js';
+import { type AttemptReport, afterAttempts, type Webhook, type WebhookAttempt, type WebhookState } from './webhooks.js';
 
 /** In which order the members of a group get its events; see proto/flotilla/v1/group_service.proto. */
 export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;
@@ -30,7 +31,7 @@ export type CounterRange = readonly [first: number, last: number];
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number];
 
 /** How far a consumer group has come on its stream, the same on every node. */
-export interface ConsumerGroup {
+export interface ConsumerGroup extends WebhookState {
   readonly name: string;
   readonly settings: GroupSettings;
   /** Grows when the group is set back, or made anew: what was delivered before counts no more. */
@@ -53,6 +54,13 @@ export interface ConsumerGroup {
   readonly redelivered: number;
   /** Events that retention took before they were settled. */
   readonly skipped: number;
+}
+
+/** A group whose events its stream's leader sends to a URL. */
+export type WebhookGroup = ConsumerGroup & { readonly webhook: Webhook };
+
+export function isWebhook(group: ConsumerGroup): group is WebhookGroup {
+  return group.webhook !== undefined;
 }
 
 /** Events that are parked no more. */
@@ -79,13 +87,26 @@ export interface GroupProgress {
   /** Of the copies whose events came again: those that are settled. */
   readonly replayed?: readonly CounterRange[];
   readonly unparking?: Unparking;
+  readonly reports?: readonly AttemptReport[];
 }
 
 /** The content of a `group` record. */
 export type GroupChange =
   /** Makes a group where there is none of that name. */
-  | { readonly action: 'create'; readonly name: string; readonly settings: GroupSettings; readonly position: number }
-  | { readonly action: 'set'; readonly name: string; readonly settings: GroupSettings }
+  | {
+      readonly action: 'create';
+      readonly name: string;
+      readonly settings: GroupSettings;
+      readonly position: number;
+      readonly webhook?: Webhook;
+    }
+  /** What is absent stays as it is. */
+  | {
+      readonly action: 'set';
+      readonly name: string;
+      readonly settings?: GroupSettings;
+      readonly webhook?: Partial<Webhook>;
+    }
   | { readonly action: 'reset'; readonly name: string; readonly position: number }
   | { readonly action: 'delete'; readonly name: string };
 
@@ -117,11 +138,14 @@ export function groupKey(name: string): string {
 /** The consumer groups of a stream, as its committed records have left them. */
 export class ConsumerGroups {
   private readonly groups: Map<string, ConsumerGroup>;
+  /** The keys of those that are webhooks. */
+  private readonly webhookKeys: Set<string>;
   /** Of the last group that was made or set back: one that is made under an old name is another. */
   private generation: number;
 
   constructor(groups: readonly ConsumerGroup[] = [], generation = 0) {
     this.groups = new Map(groups.map((group) => [groupKey(group.name), group]));
+    this.webhookKeys = new Set(groups.filter(({ webhook }) => webhook).map(({ name }) => groupKey(name)));
     this.generation = generation;
   }
 
@@ -142,8 +166,24 @@ export class ConsumerGroups {
     return [...this.groups.entries()].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, group]) => group);
   }
 
+  /** There are few, and this is asked often. */
+  webhooks(): WebhookGroup[] {
+    const found: WebhookGroup[] = [];
+    for (const key of this.webhookKeys) {
+      const group = this.groups.get(key);
+      if (group !== undefined && isWebhook(group)) found.push(group);
+    }
+    return found;
+  }
+
+  /** Without the attempts of webhooks: see {@link attempts}. */
   encoded(): { readonly generation: number; readonly all: readonly ConsumerGroup[] } {
-    return { generation: this.generation, all: this.all() };
+    return { generation: this.generation, all: this.all().map(({ attempts: _, ...group }) => group) };
+  }
+
+  /** Those of each webhook, by its name. */
+  attempts(): (readonly WebhookAttempt[])[] {
+    return this.all().flatMap((group) => (isWebhook(group) ? [group.attempts ?? []] : []));
   }
 
   /** `nextCounter`: of the first event behind the change. */
@@ -152,23 +192,35 @@ export class ConsumerGroups {
     const group = this.groups.get(key);
     if (change.action === 'create') {
       if (group !== undefined || this.groups.size >= LIMITS.consumerGroups) return;
-      const { name, settings, position } = change;
+      const { name, settings, position, webhook } = change;
+      if (webhook !== undefined) {
+        if (this.webhookKeys.size >= LIMITS.webhooks) return;
+        this.webhookKeys.add(key);
+      }
       // What an earlier group of this name has parked is none of its business.
       const unparked: CounterRange[] = nextCounter === 1 ? [] : [[1, nextCounter - 1]];
-      this.groups.set(key, { name, settings, ...this.begunAt(position), ...NOTHING_YET, unparked });
+      this.groups.set(key, {
+        name,
+        settings,
+        ...this.begunAt(position),
+        ...NOTHING_YET,
+        unparked,
+        ...(webhook && { webhook, attempts: [] }),
+      });
     } else if (group === undefined) {
       // It was deleted by another client meanwhile.
     } else if (change.action === 'set') {
-      this.groups.set(key, { ...group, settings: change.settings });
+      this.groups.set(key, { ...group, ...changed(group, change) });
     } else if (change.action === 'reset') {
       this.groups.set(key, { ...group, ...this.begunAt(change.position) });
     } else {
       this.groups.delete(key);
+      this.webhookKeys.delete(key);
     }
   }
 
   /** Progress of another generation changes nothing. */
-  progress({ group: name, generation, position, ...progress }: GroupProgress): void {
+  progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress): void {
     const group = this.get(name);
     if (group === undefined || group.generation !== generation) return;
     const [whole, ...settled] = joined([
@@ -190,6 +242,7 @@ export class ConsumerGroups {
       ...parked,
       redelivered: group.redelivered + progress.failed.length,
       skipped: group.skipped + progress.skipped,
+      ...afterAttempts(group, reports),
     });
   }
 
@@ -207,6 +260,15 @@ export class ConsumerGroups {
   private begunAt(position: number): Begun {
     return { generation: ++this.generation, position, settled: [], failed: [], replays: [], replaying: 0 };
   }
+}
+
+/** A webhook that goes on has all its attempts for the event that it paused with. */
+function changed(
+  group: ConsumerGroup,
+  { settings = group.settings, webhook }: Extract<GroupChange, { readonly action: 'set' }>,
+): Partial<ConsumerGroup> {
+  if (group.webhook === undefined || webhook === undefined) return { settings };
+  return { settings, webhook: { ...group.webhook, ...webhook }, ...(webhook.pausedFor === '' && { failed: [] }) };
 }
 
 type Begun = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;

@@ -2,7 +2,7 @@ import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
-import { type BatchPlace, type NewestEvent, RecentEvents } from './recent-events.js';
+import { type BatchPlace, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
 /** The log has gone on further than this leader remembers since it was looked at: look again, and propose again. */
 export class OutdatedGuard extends FlotillaError {
@@ -18,7 +18,8 @@ export class OutdatedGuard extends FlotillaError {
  * event that has taken effect.
  */
 export class GuardAdmission {
-  private readonly recent = new RecentEvents();
+  /** Small parts: nearly all of it was there when the conditions were looked at, and is passed over. */
+  private readonly recent = new RecentEvents({ partNames: 512, keptNames: 16 * 1024 });
   /** All events behind this record are in `recent`; undefined: nothing was appended or decided in this term. */
   private begin: LogIndex | undefined;
 
@@ -28,9 +29,16 @@ export class GuardAdmission {
     if (this.begin > appliedIndex && through < this.begin) return { kind: 'wait', index: this.begin };
     if (through < this.begin) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
     if (refusal !== undefined) return { kind: 'refuse', error: refusal, isCertain: true };
-    const since = this.recent.breaking(conditions);
-    if (since !== undefined && since.index <= appliedIndex) return broken(since);
-    if (brokenBy !== undefined) return broken(brokenBy);
+    const looking = this.recent.breaking(conditions, through).next();
+    // More was appended since than can be looked at here, where all others wait: once it has taken effect it is looked
+    // at beside them.
+    if (looking.done !== true)
+      return appliedIndex > through
+        ? { kind: 'refuse', error: new OutdatedGuard(), isCertain: true }
+        : { kind: 'wait', index: logIndex(appliedIndex + 1) };
+    const since = looking.value;
+    const settled = since !== undefined && since.index > appliedIndex ? brokenBy : later(since, brokenBy);
+    if (settled !== undefined) return broken(settled);
     return since === undefined ? { kind: 'append' } : { kind: 'wait', index: since.index };
   }
 

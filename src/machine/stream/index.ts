@@ -9,3 +9,4 @@ export * from './recent-events.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';
+export * from './webhooks.js';

@@ -1,5 +1,5 @@
-import { type ActorId, type Counter, counter, type LogIndex, logIndex } from '../../base/index.js';
-import type { AppendCondition, LastEvent } from '../../event/index.js';
+import { type ActorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { type AppendCondition, indexedPathOf, indexedPathsOf, type LastEvent } from '../../event/index.js';
 
 /** Where a batch stands in the log. */
 export interface BatchPlace {
@@ -23,19 +23,31 @@ export function later(left: NewestEvent | undefined, right: NewestEvent | undefi
   return left.counter > right.counter ? left : right;
 }
 
-/** A part ends with the batch that exceeds this: parts are what is forgotten as a whole. */
-const PART_NAMES = 16 * 1024;
+/** Names are held against patterns so many steps at a time, which take up to a millisecond. */
+const STEPS_AT_ONCE = 128 * 1024;
+
+export interface RecentEventsOptions {
+  /** Parts are what is passed over, and forgotten, as a whole: one ends with the batch that exceeds so many names. */
+  readonly partNames: number;
+  /** The newest part is never forgotten, nor are those before it that it takes for so many names. */
+  readonly keptNames: number;
+}
 
 /**
  * The newest event of each namespace and type in consecutive records at the end of a log: what conditions are held
  * against without reading a batch again.
  */
 export class RecentEvents {
+  private readonly options: RecentEventsOptions;
   private parts: Part[] = [];
+
+  constructor(options: RecentEventsOptions = { partNames: 16 * 1024, keptNames: 1 }) {
+    this.options = options;
+  }
 
   add(batch: readonly LastEvent[], place: BatchPlace): void {
     let part = this.parts.at(-1);
-    if (part === undefined || part.isFull) {
+    if (part === undefined || part.size >= this.options.partNames) {
       part = new Part();
       this.parts.push(part);
     }
@@ -43,12 +55,14 @@ export class RecentEvents {
   }
 
   /**
-   * Forgets parts that end with `index` or before it, but never the last one. Returns the last record that is
-   * forgotten; undefined: none.
+   * Forgets parts that end with `index` or before it, but never the newest. Returns the last record that is forgotten;
+   * undefined: none.
    */
   forget(index: LogIndex): LogIndex | undefined {
-    const kept = this.parts.findIndex(({ lastIndex }, at) => lastIndex > index || at === this.parts.length - 1);
-    if (kept <= 0) return undefined;
+    let kept = this.parts.length;
+    for (let names = 0; kept > 0 && names < this.options.keptNames; kept--) names += this.parts[kept - 1]?.size ?? 0;
+    while (kept > 0 && (this.parts[kept - 1]?.lastIndex ?? 0) > index) kept--;
+    if (kept === 0) return undefined;
     return this.parts.splice(0, kept).at(-1)?.lastIndex;
   }
 
@@ -56,19 +70,31 @@ export class RecentEvents {
     this.parts = [];
   }
 
-  /** The newest event that breaks one of the conditions, as far as these records tell. */
-  breaking(conditions: readonly AppendCondition[]): NewestEvent | undefined {
+  /**
+   * The newest event that breaks one of the conditions, as far as the records behind `after` tell. Patterns are held
+   * against all names there.
+   */
+  *breaking(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
+    // Between two steps parts may come and go.
+    const parts = this.parts.filter(({ lastIndex }) => lastIndex > after).reverse();
     let newest: NewestEvent | undefined;
-    for (const condition of conditions) newest = later(newest, this.breakingOne(condition));
-    return newest;
-  }
-
-  private breakingOne(condition: AppendCondition): NewestEvent | undefined {
-    for (let at = this.parts.length - 1; at >= 0; at--) {
-      const found = this.parts[at]?.newest(condition);
-      if (found !== undefined) return found;
+    let steps = 0;
+    for (const condition of conditions) {
+      for (const part of parts) {
+        let found: NewestEvent | undefined;
+        for (const [name, known] of part.since(condition, after)) {
+          steps += name.length * condition.steps;
+          if (steps > STEPS_AT_ONCE) {
+            yield;
+            steps = 0;
+          }
+          if (condition.namespaces.matches(name)) found = later(found, newestOfTypes(known, condition));
+        }
+        newest = later(newest, found);
+        if (found !== undefined) break;
+      }
     }
-    return undefined;
+    return newest;
   }
 }
 
@@ -86,8 +112,8 @@ class Part {
   /** Counter of the newest event below a path that ends in a slash: patterns begin with one. */
   private readonly paths = new Map<string, number>();
 
-  get isFull(): boolean {
-    return this.names.size >= PART_NAMES;
+  get size(): number {
+    return this.names.size;
   }
 
   add(batch: readonly LastEvent[], { index, baseCounter, actor }: BatchPlace): void {
@@ -101,10 +127,7 @@ class Part {
   }
 
   private addPaths({ namespace, counter }: NewestEvent): void {
-    for (let end = namespace.indexOf('/'); end !== -1; end = namespace.indexOf('/', end + 1)) {
-      const path = namespace.slice(0, end + 1);
-      this.paths.set(path, Math.max(counter, this.paths.get(path) ?? 0));
-    }
+    for (const path of indexedPathsOf(namespace)) this.paths.set(path, Math.max(counter, this.paths.get(path) ?? 0));
   }
 
   /** Events of a batch come by type, not by counter. */
@@ -121,21 +144,18 @@ class Part {
     known.type = type;
   }
 
-  newest(condition: AppendCondition): NewestEvent | undefined {
-    const { namespaces, afterCounter } = condition;
-    if (this.lastCounter <= afterCounter) return undefined;
-    let newest: NewestEvent | undefined;
+  /** What a condition's patterns have to be held against, of the records behind `after`. */
+  *since({ namespaces, afterCounter }: AppendCondition, after: LogIndex): Generator<readonly [string, Newest]> {
+    if (this.lastCounter <= afterCounter) return;
     for (const name of namespaces.names ?? this.namesBelow(namespaces.prefixes, afterCounter)) {
       const known = this.names.get(name);
-      if (known === undefined || known.event.counter <= afterCounter || !namespaces.matches(name)) continue;
-      newest = later(newest, newestOfTypes(known, condition));
+      if (known !== undefined && known.event.index > after && known.event.counter > afterCounter) yield [name, known];
     }
-    return newest;
   }
 
   private namesBelow(prefixes: readonly string[], afterCounter: number): Iterable<string> {
     const mayHold = (prefix: string): boolean => {
-      const path = prefix.slice(0, prefix.lastIndexOf('/') + 1);
+      const path = indexedPathOf(prefix);
       return path === '' || (this.paths.get(path) ?? 0) > afterCounter;
     };
     return prefixes.some(mayHold) ? this.names.keys() : [];

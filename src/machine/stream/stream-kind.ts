@@ -76,7 +76,14 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     const outdated = command.body.count === 0 ? undefined : this.validation.outdated(check, machine.validation);
     if (outdated !== undefined) return outdated;
     const decision = this.decideStamp(command, machine.producers);
-    if (decision.kind !== 'append') return decision;
+    if (decision.kind === 'known' || decision.kind === 'wait') return decision;
+    const { writer } = machine.validation ?? {};
+    if (writer !== undefined && !isOf(writer, command, machine.producers))
+      return unlessOvertaken(
+        'PERMISSION_DENIED',
+        `only producer "${writer}" may append to this stream, and of its holders the last that has opened it`,
+      );
+    if (decision.kind === 'refuse') return decision;
     if (check?.refusal !== undefined) return { kind: 'refuse', error: check.refusal, isCertain: true };
     const held = guard === undefined ? APPEND : this.guards.decide(guard, machine.appliedIndex);
     return held.kind !== 'append' || progress === undefined ? held : this.decideProgress(progress, machine.groups);
@@ -150,6 +157,13 @@ function decideBeforeFirst(
   if (tail[0]?.sequence === 1 && stamp.epoch === UNNAMED_EPOCH)
     return decideSequence(stamp, body, tail, undefined, known);
   return { kind: 'wait', index: last.index };
+}
+
+/** What tells only how far a group has come is nobody's batch. */
+function isOf(name: string, { stamp, body, isOwn }: AppendCommand, known: KnownProducers): boolean {
+  if (isOwn || body.count === 0) return true;
+  const producer = known.get(stamp.producer);
+  return producer?.name === name && producer.epoch === stamp.epoch;
 }
 
 function refusalForEpoch({ producer, epoch }: ProducerStamp, known: ProducerState): Decision | undefined {

@@ -25,7 +25,13 @@ import {
   plainSettings,
   type StreamSettings,
 } from './commands.js';
-import { ConsumerGroups, decodeGroupChange, decodeProgress, type GroupProgress } from './consumer-groups.js';
+import {
+  type ConsumerGroup,
+  ConsumerGroups,
+  decodeGroupChange,
+  decodeProgress,
+  type GroupProgress,
+} from './consumer-groups.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
 import { changedValidation, type Validation } from './validation.js';
@@ -54,6 +60,24 @@ type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'c
   };
 
 const LINE_END = 0x0a;
+
+function withLines(lines: readonly Uint8Array[], rest: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(lines.reduce((sum, line) => sum + line.byteLength + 1, rest.byteLength));
+  let offset = 0;
+  for (const line of lines) {
+    bytes.set(line, offset);
+    offset += line.byteLength;
+    bytes[offset++] = LINE_END;
+  }
+  bytes.set(rest, offset);
+  return bytes;
+}
+
+/** The line at the begin, and what is behind it. */
+function splitLine(bytes: Uint8Array): readonly [line: Uint8Array, rest: Uint8Array] {
+  const end = bytes.indexOf(LINE_END);
+  return end === -1 ? [bytes, new Uint8Array(0)] : [bytes.subarray(0, end), bytes.subarray(end + 1)];
+}
 
 /**
  * What a stream's committed records mean: one state, reached by applying them in the order of the log, and the same on
@@ -89,15 +113,20 @@ export class StreamMachine implements StateMachine {
    * wrote them.
    */
   static decode(bytes: Uint8Array): StreamMachine {
-    const end = bytes.indexOf(LINE_END);
-    const lineEnd = end === -1 ? bytes.byteLength : end;
-    const [line, producers] = [bytes.subarray(0, lineEnd), bytes.subarray(lineEnd + 1)];
+    const [line, behind] = splitLine(bytes);
     const { groups, ...state } = decodeContent<EncodedLine>('the state of a stream', line);
+    let producers = behind;
+    const all = groups?.all.map((group) => {
+      if (group.webhook === undefined) return group;
+      const [attempts, rest] = splitLine(producers);
+      producers = rest;
+      return { ...group, ...decodeContent<Pick<ConsumerGroup, 'attempts'>>('the attempts of a webhook', attempts) };
+    });
     const { producersMs = state.timeMs, corrections = [], validation, channels = [] } = state;
     return new StreamMachine(
       { ...state, producersMs, corrections, validation, channels },
       ProducerTable.decode(producers),
-      groups && new ConsumerGroups(groups.all, groups.generation),
+      groups && new ConsumerGroups(all, groups.generation),
     );
   }
 
@@ -105,7 +134,7 @@ export class StreamMachine implements StateMachine {
     return finish(this.encodeInSteps());
   }
 
-  /** A line of JSON, and the producers. */
+  /** A line of JSON, one with the attempts of each webhook, and the producers. */
   *encodeInSteps(): Work<Uint8Array> {
     const { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels } = this.state;
     const line = encodeContent({
@@ -120,12 +149,15 @@ export class StreamMachine implements StateMachine {
       ...(channels.length === 0 ? {} : { channels }),
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
     });
+    // As they are now: another step may find others.
+    const attempts = this.groups.attempts();
     const producers = yield* this.table.encodeInSteps();
-    const bytes = new Uint8Array(line.byteLength + 1 + producers.byteLength);
-    bytes.set(line);
-    bytes[line.byteLength] = LINE_END;
-    bytes.set(producers, line.byteLength + 1);
-    return bytes;
+    const lines = [line];
+    for (const each of attempts) {
+      lines.push(encodeContent({ attempts: each }));
+      yield;
+    }
+    return withLines(lines, producers);
   }
 
   get appliedIndex(): LogIndex {
@@ -226,9 +258,10 @@ export class StreamMachine implements StateMachine {
         this.table.open(decodeOpenProducer(payload), producersMs);
         return;
       case 'settings': {
-        const command = decodeSettings(payload);
-        this.state.settings = changedSettings(this.state.settings, command);
-        this.state.validation = changedValidation(this.state.validation, command.validation);
+        const { changes, validation, onlyFirst } = decodeSettings(payload);
+        if (onlyFirst && this.state.settings !== undefined) return;
+        this.state.settings = changedSettings(this.state.settings, changes);
+        this.state.validation = changedValidation(this.state.validation, validation);
         return;
       }
       case 'log-begin':

@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../../base/index.js';
-import { compileGlob, excerpt, SYSTEM_NAMESPACE_PREFIX } from '../../event/index.js';
+import { checkProducerName, compileGlob, excerpt, SYSTEM_NAMESPACE_PREFIX } from '../../event/index.js';
 import type { Decision } from '../state-machine.js';
 import type { BatchBody } from './known-batches.js';
 
@@ -10,19 +10,22 @@ export interface EventSchema {
   readonly schema: string;
 }
 
-/** What a stream asks of its events. Another object after each change. */
+/** What a stream asks of its events, and of their producer. Another object after each change. */
 export interface Validation {
   /** By glob. */
   readonly schemas: readonly EventSchema[];
   /** An event that breaks a schema is kept as a dead letter; else it is refused with its batch. */
   readonly deadLetters: boolean;
+  /** The name of the producer that alone may append; in a change: empty for anybody. */
+  readonly writer?: string;
 }
 
 /** What is left alone stays as it is. */
 export type ValidationChanges = Partial<Validation>;
 
 /** Throws INVALID_ARGUMENT where a glob is none, or comes twice. The schemas themselves are read elsewhere. */
-export function checkValidationChanges({ schemas = [] }: ValidationChanges, field: string): void {
+export function checkValidationChanges({ schemas = [], writer = '' }: ValidationChanges, field: string): void {
+  if (writer !== '') checkProducerName(writer, 'writer');
   if (schemas.length > LIMITS.eventSchemas)
     throw invalidArgument(`${field}: ${schemas.length} are more than the ${LIMITS.eventSchemas} of one change`);
   const globs = new Set<string>();
@@ -48,9 +51,11 @@ export function changedValidation(
     else schemas.set(glob, schema);
   }
   const deadLetters = changes.deadLetters ?? before?.deadLetters ?? false;
-  if (schemas.size === 0 && !deadLetters) return undefined;
+  const writer = changes.writer ?? before?.writer ?? '';
+  if (schemas.size === 0 && !deadLetters && writer === '') return undefined;
   const sorted = [...schemas].sort(([left], [right]) => (left < right ? -1 : 1));
-  return { schemas: sorted.map(([glob, schema]) => ({ glob, schema })), deadLetters };
+  const kept = sorted.map(([glob, schema]) => ({ glob, schema }));
+  return { schemas: kept, deadLetters, ...(writer === '' ? {} : { writer }) };
 }
 
 /** What came of holding the events of a batch against what the stream asked for then. */

@@ -2,8 +2,12 @@ import type { ConfigInput, Resolution } from './server-config.js';
 
 export { VERSION } from '../version.js';
 export { type Address, formatAddress, parseAddress } from './addresses.js';
+export type { Context, ContextOption, Contexts } from './contexts.js';
 export { environmentName, OPTION_NAMES, type OptionName, optionOf, type ServerOption } from './options.js';
 export type { ConfigInput, Environment, Flags, Resolution, ServerConfig } from './server-config.js';
+
+/** The user's contexts: few have any, and what reads them takes time to load. */
+export const loadContexts = () => import('./contexts.js');
 
 /**
  * Settings of a node from the command line, the environment and the

@@ -30,7 +30,7 @@ export const SERVER_OPTIONS = {
   host: {
     argument: 'HOST',
     group: 'Network',
-    summary: 'address to bind; anything but loopback needs --insecure, because security is not built yet',
+    summary: 'address to bind; anything but loopback needs --cluster-key or --insecure',
     default: '127.0.0.1',
   },
   advertise: {
@@ -42,10 +42,52 @@ export const SERVER_OPTIONS = {
   'http-port': {
     argument: 'PORT',
     group: 'Network',
-    summary: '/metrics, /livez and /readyz; 0 turns it off',
+    summary: 'the API over HTTP, /metrics, /livez and /readyz; 0 turns it off',
     defaultInWords: 'port + 1000',
   },
+  'cluster-key': {
+    argument: 'FILE',
+    repeatable: true,
+    group: 'Network',
+    summary:
+      'the key that all nodes share (flotilla keygen): connections are encrypted, and callers need an API key ' +
+      'or a token; twice while the key is changed',
+  },
+  'tls-cert': {
+    argument: 'FILE',
+    group: 'Network',
+    summary:
+      'with a cluster key: a certificate of your own for clients, PEM, with its chain; SIGHUP reads both files again',
+  },
+  'tls-key': { argument: 'FILE', group: 'Network', summary: 'its private key' },
+  'max-token-age': {
+    argument: 'DURATION',
+    group: 'Network',
+    summary: 'with a cluster key: how long a token that this node makes may be good',
+    default: '1d',
+  },
+  'rate-limit': {
+    argument: 'LIMITS',
+    repeatable: true,
+    group: 'Network',
+    summary:
+      'what each caller may do at this node, such as append=10000/s, and all together, such as read=9000/m:global; ' +
+      'repeatable',
+  },
+  'metrics-public': { group: 'Network', summary: 'with a cluster key: /metrics needs no API key' },
   insecure: { group: 'Network', summary: 'accept that anybody who reaches the port can read and write, unencrypted' },
+  'cors-origin': {
+    argument: 'ORIGIN',
+    repeatable: true,
+    group: 'Network',
+    summary: 'pages of this server, such as https://shop.example, may call over HTTP; repeatable',
+  },
+  'webhook-allow': {
+    argument: 'NETWORK',
+    repeatable: true,
+    group: 'Network',
+    summary: 'webhooks may reach this network, such as 10.0.0.0/8, and not only public addresses; repeatable',
+  },
   'actor-id': {
     short: 'A',
     argument: 'ID',
@@ -77,6 +119,12 @@ export const SERVER_OPTIONS = {
     group: 'Cluster',
     summary: 'a node whose main thread has stood still for so long ends itself; 0 turns that off',
     default: '10s',
+  },
+  'replace-after': {
+    argument: 'DURATION',
+    group: 'Cluster',
+    summary: 'the streams of a member that is gone for so long are copied to others; 0 turns that off',
+    default: '10m',
   },
   'data-dir': {
     short: 'd',
@@ -133,6 +181,12 @@ export const SERVER_OPTIONS = {
     group: 'Logs',
     summary: 'append JSON lines to a file, or a FIFO, whose reader may come later; SIGHUP opens it anew',
     defaultInWords: 'stdout',
+  },
+  'status-log': {
+    argument: 'STREAM',
+    group: 'Logs',
+    summary:
+      'tell of connections, logins, refusals, subscriptions, leaders, members and administrative calls in this stream',
   },
   config: { argument: 'FILE', group: 'Settings', summary: 'YAML with the long names of these options as keys' },
 } as const satisfies Readonly<Record<string, ServerOption>>;

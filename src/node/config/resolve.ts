@@ -1,8 +1,10 @@
 import { resolve } from 'node:path';
 import { actorId, defaultSegmentBytes, LIMITS, messageOf } from '../../base/index.js';
 import { plainSettings } from '../../machine/stream/index.js';
+import { ClusterKey } from '../../security/index.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
 import { ENVIRONMENT_PREFIX, environmentName, OPTION_NAMES, type OptionName, optionOf } from './options.js';
+import { OwnCertificate } from './own-certificate.js';
 import type { ConfigInput, Environment, Resolution, ServerConfig, Settings, Written } from './server-config.js';
 import {
   actor,
@@ -14,9 +16,14 @@ import {
   flag,
   host,
   logLevels,
+  networks,
   optional,
+  origins,
+  ownStream,
+  paths,
   portOrZero,
   type Reader,
+  rateLimits,
   size,
   text,
 } from './values.js';
@@ -32,12 +39,21 @@ const READERS = {
   host,
   advertise: optional(address),
   'http-port': optional(portOrZero),
+  'cluster-key': paths,
+  'tls-cert': optional(text),
+  'tls-key': optional(text),
+  'max-token-age': duration(LIMITS.tokenMsMin, LIMITS.tokenMsMax),
+  'rate-limit': rateLimits,
+  'metrics-public': optional(flag),
   insecure: optional(flag),
+  'cors-origin': origins,
+  'webhook-allow': networks,
   'actor-id': optional(actor),
   'peer-addr': addresses,
   'election-timeout': duration(LIMITS.electionTimeoutMsMin, LIMITS.electionTimeoutMsMax),
   'heartbeat-interval': duration(LIMITS.heartbeatIntervalMsMin, LIMITS.electionTimeoutMsMax),
   'watchdog-timeout': durationOrZero(LIMITS.watchdogTimeoutMsMin, LIMITS.watchdogTimeoutMsMax),
+  'replace-after': durationOrZero(LIMITS.replaceAfterMsMin, LIMITS.replaceAfterMsMax),
   'data-dir': text,
   'max-cache-memory': size(LIMITS.cacheBytesMin, LIMITS.cacheBytesMax),
   'segment-bytes': optional(size(LIMITS.segmentBytesMin, LIMITS.segmentBytesMax)),
@@ -48,6 +64,7 @@ const READERS = {
   'max-age': optional(duration(1, Number.MAX_SAFE_INTEGER)),
   log: logLevels,
   'log-dest': optional(text),
+  'status-log': optional(ownStream),
   config: (written) => written,
 } satisfies Record<OptionName, Reader<unknown>>;
 
@@ -67,7 +84,42 @@ export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
   if (problems.length > 0) return { problems };
   const conflicts = conflictsOf(values, settings);
   if (conflicts.length > 0) return { problems: conflicts };
-  return { config: configOf(values, input.env) };
+  const clusterKeys = clusterKeysOf(values['cluster-key'], input, problems);
+  if (problems.length > 0) return { problems };
+  const ownCertificate = ownCertificateOf(values, input, problems);
+  if (problems.length > 0) return { problems };
+  const config = configOf(values, input.env);
+  const warnings = [...config.warnings, ...openKeyFiles(values['cluster-key'], input)];
+  return { config: { ...config, clusterKeys, ownCertificate, warnings } };
+}
+
+function clusterKeysOf(files: readonly string[], { readFile }: ConfigInput, problems: string[]): ClusterKey[] {
+  return files.flatMap((path) => {
+    try {
+      return ClusterKey.parse(readFile(path));
+    } catch (error) {
+      problems.push(`--cluster-key: ${path}: ${messageOf(error)}`);
+      return [];
+    }
+  });
+}
+
+function ownCertificateOf(values: Values, { readFile }: ConfigInput, problems: string[]): OwnCertificate | undefined {
+  const { 'tls-cert': certificateFile, 'tls-key': keyFile } = values;
+  if (certificateFile === undefined || keyFile === undefined) return undefined;
+  const certificate = new OwnCertificate(certificateFile, keyFile, readFile);
+  try {
+    certificate.read();
+  } catch (error) {
+    problems.push(messageOf(error));
+  }
+  return certificate;
+}
+
+function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInput): string[] {
+  return files
+    .filter((path) => (modeOf(path) & 0o007) !== 0)
+    .map((path) => `every user of this machine may read the cluster key in ${path}: chmod 600 ${path}`);
 }
 
 /**
@@ -139,10 +191,26 @@ function conflictsOf(values: Values, settings: Settings): string[] {
         `add --actor-id, 1 to ${LIMITS.actorIdMax}, unique in the cluster`,
     ],
     [
-      !isLoopback(bound) && values.insecure !== true,
+      !isLoopback(bound) && values.insecure !== true && values['cluster-key'].length === 0,
       'host',
-      `${bound} can be reached from other machines, and nothing is encrypted or authenticated yet; ` +
-        'leave --host at 127.0.0.1, or add --insecure where everybody on that network may read and write',
+      `${bound} can be reached from other machines, and without a key nothing is encrypted or authenticated; ` +
+        'add --cluster-key FILE (flotilla keygen makes one), leave --host at 127.0.0.1, or add --insecure where ' +
+        'everybody on that network may read and write',
+    ],
+    [
+      values['tls-cert'] !== undefined && values['tls-key'] === undefined,
+      'tls-cert',
+      'a certificate is of no use without its private key; add --tls-key FILE',
+    ],
+    [
+      values['tls-key'] !== undefined && values['tls-cert'] === undefined,
+      'tls-key',
+      'the key is of no use without its certificate; add --tls-cert FILE',
+    ],
+    [
+      values['tls-cert'] !== undefined && values['cluster-key'].length === 0,
+      'tls-cert',
+      'nodes know each other, and their callers, by the key of the cluster; add --cluster-key FILE',
     ],
     [
       advertise === undefined && isWildcard(bound),
@@ -174,7 +242,7 @@ function conflictsOf(values: Values, settings: Settings): string[] {
   return conflicts.filter(([holds]) => holds).map(([, option, why]) => `${source(option)}: ${why}`);
 }
 
-function configOf(values: Values, env: ConfigInput['env']): ServerConfig {
+function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, 'clusterKeys' | 'ownCertificate'> {
   const { port, host: boundHost } = values;
   const advertise = values.advertise ?? { host: boundHost, port };
   const logFile = values['log-dest'];
@@ -185,10 +253,16 @@ function configOf(values: Values, env: ConfigInput['env']): ServerConfig {
     advertise,
     httpPort: httpPortOf(values),
     insecure: values.insecure ?? false,
+    maxTokenAgeMs: values['max-token-age'],
+    rateLimits: values['rate-limit'],
+    metricsPublic: values['metrics-public'] ?? false,
+    corsOrigins: values['cors-origin'],
+    webhookNetworks: values['webhook-allow'],
     peerAddresses: values['peer-addr'],
     electionTimeoutMs: values['election-timeout'],
     heartbeatIntervalMs: values['heartbeat-interval'],
     watchdogTimeoutMs: values['watchdog-timeout'] === 0 ? undefined : values['watchdog-timeout'],
+    replaceAfterMs: values['replace-after'] === 0 ? undefined : values['replace-after'],
     dataDirectory: resolve(values['data-dir']),
     cacheBytes: values['max-cache-memory'],
     segmentBytes: values['segment-bytes'] ?? defaultSegmentBytes(values['max-cache-memory']),
@@ -201,6 +275,7 @@ function configOf(values: Values, env: ConfigInput['env']): ServerConfig {
     }),
     logLevels: values.log,
     logDestination: logFile === undefined ? { kind: 'stdout' } : { kind: 'file', path: resolve(logFile) },
+    statusLog: values['status-log'],
     warnings: [
       ...strayVariables(env).map((name) => `${name} is no setting and has no effect`),
       ...reachWarnings(advertise, values['peer-addr']),

@@ -1,8 +1,11 @@
-import type { ActorId } from '../../base/index.js';
+import type { ActorId, RateLimit } from '../../base/index.js';
 import type { StreamSettings } from '../../machine/stream/index.js';
+import type { ClusterKey } from '../../security/index.js';
 import type { LogDestination, LogLevels } from '../../telemetry/index.js';
+import type { Network } from '../../webhook/index.js';
 import type { Address } from './addresses.js';
 import type { OptionName } from './options.js';
+import type { OwnCertificate } from './own-certificate.js';
 
 /** Every setting of a node, checked and complete. */
 export interface ServerConfig {
@@ -16,6 +19,20 @@ export interface ServerConfig {
   /** Bound on the same host; undefined: no HTTP. */
   readonly httpPort: number | undefined;
   readonly insecure: boolean;
+  /** That in force first; none: no security. */
+  readonly clusterKeys: readonly ClusterKey[];
+  /** What clients are shown; undefined: the certificate that the cluster's key makes. */
+  readonly ownCertificate: OwnCertificate | undefined;
+  /** How long a token that this node makes may be good. */
+  readonly maxTokenAgeMs: number;
+  /** What callers may do at this node in a time. */
+  readonly rateLimits: readonly RateLimit[];
+  /** Everybody who reaches the HTTP port may read the metrics. */
+  readonly metricsPublic: boolean;
+  /** Pages of these servers may call over HTTP: https://shop.example. */
+  readonly corsOrigins: readonly string[];
+  /** Webhooks may go there, and not only to public addresses. */
+  readonly webhookNetworks: readonly Network[];
   /** HOST:PORT, distinct; this node's own address may be among them. */
   readonly peerAddresses: readonly string[];
   readonly electionTimeoutMs: number;
@@ -23,6 +40,8 @@ export interface ServerConfig {
   readonly heartbeatIntervalMs: number;
   /** A node whose main thread has stood still for so long ends its process; undefined: none is watched. */
   readonly watchdogTimeoutMs: number | undefined;
+  /** A member that is gone for so long has its replicas of streams made anew on others; undefined: never. */
+  readonly replaceAfterMs: number | undefined;
   /** Absolute path of what holds the `node-<actor id>` folders. */
   readonly dataDirectory: string;
   readonly cacheBytes: number;
@@ -35,6 +54,8 @@ export interface ServerConfig {
   readonly eventDataBytes: number;
   readonly logLevels: LogLevels;
   readonly logDestination: LogDestination;
+  /** The stream in which the node tells what happens; undefined: in none. */
+  readonly statusLog: string | undefined;
   /** What is probably a mistake and stops nothing: sentences for the log. */
   readonly warnings: readonly string[];
 }
@@ -66,6 +87,8 @@ export interface ConfigInput {
   readonly env: Environment;
   /** Text of the file; throws where it can't be read. */
   readonly readFile: (path: string) => string;
+  /** Permission bits of a file that can be read; absent: nobody else may read any. */
+  readonly modeOf?: (path: string) => number;
 }
 
 /** A configuration, or everything that is wrong: each names the option, where it was given and what to do. */

@@ -4,10 +4,13 @@ import {
   DURATION_UNITS,
   LIMITS,
   parseQuantity,
+  parseRateLimits,
   SIZE_UNITS,
   type Units,
 } from '../../base/index.js';
+import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
 import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule } from '../../telemetry/index.js';
+import { parseNetwork } from '../../webhook/index.js';
 import { type Address, formatAddress, parseAddress, parseHost, parsePort } from './addresses.js';
 
 /** Makes a setting of what was written; throws an Error that says what is wrong. */
@@ -52,7 +55,17 @@ export const flag = word((value) => {
   throw new Error(`${JSON.stringify(value)} is neither true nor false`);
 });
 
+/** A stream of the system's own. */
+export const ownStream = word((value) => {
+  checkStreamName(value, 'STREAM');
+  if (value.toLowerCase() === DEFAULT_STREAM) throw new Error(`"${value}" is for events of users: name another stream`);
+  return value;
+});
+
 export const host = word(parseHost);
+
+/** Paths, as they are written. */
+export const paths = list((values) => values.map((value) => text(value)), LIMITS.clusterKeys);
 
 /** 0 is a port here, too: any free one, or none. */
 export const portOrZero = word((value) => parsePort(value, 0));
@@ -64,6 +77,20 @@ export const addresses = list(
   (values) => [...new Set(values.map((value) => formatAddress(parseAddress(value))))],
   LIMITS.peerAddresses,
 );
+
+/** As browsers write them. */
+export const origins = list((values) => values.map(parseOrigin), LIMITS.corsOrigins);
+
+export const networks = list((values) => values.map(parseNetwork), LIMITS.webhookNetworks);
+
+export const rateLimits = list(parseRateLimits, LIMITS.rateLimits);
+
+function parseOrigin(value: string): string {
+  const url = URL.canParse(value) ? new URL(value) : undefined;
+  const origin = `${url?.protocol}//${url?.host}`;
+  if (url !== undefined && url.href.replace(/\/$/, '') === origin && !origin.includes('*')) return origin;
+  throw new Error(`${JSON.stringify(value)} is no origin; write one as browsers do, such as https://shop.example`);
+}
 
 export const actor: Reader<ActorId> = word((value) => {
   const id = /^[0-9]{1,5}$/.test(value) ? Number(value) : Number.NaN;

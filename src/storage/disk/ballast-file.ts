@@ -1,6 +1,7 @@
 import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { Semaphore } from '../../group/index.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, isDiskFull, systemCodeOf } from './disk.js';
 
 /*
@@ -249,6 +250,8 @@ async function sizeOf(path: string): Promise<number | undefined> {
 
 /** A disk with a node's ballast for what must go on where it is full. */
 export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
+  /** Large write-ahead logs become tables one after another: all of a log is in memory until then. */
+  const recovering = new Semaphore(1);
   return {
     ...disk,
     writeFile: (path, content) =>
@@ -258,8 +261,10 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
       return new BallastedDatabase(await disk.createDatabase(path, options), ballast);
     },
     async openDatabase(path, options) {
-      const needed = bytesToOpen((await logSizesIn(path)).reduce((sum, size) => sum + size, 0));
-      return new BallastedDatabase(await ballast.lend(needed, () => disk.openDatabase(path, options)), ballast);
+      const logBytes = (await logSizesIn(path)).reduce((sum, size) => sum + size, 0);
+      const open = (): Promise<DiskDatabase> =>
+        ballast.lend(bytesToOpen(logBytes), () => disk.openDatabase(path, options));
+      return new BallastedDatabase(await (logBytes > LIMITS.smallLogBytes ? recovering.run(open) : open()), ballast);
     },
   };
 }

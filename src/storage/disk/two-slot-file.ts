@@ -47,11 +47,16 @@ export class TwoSlotFile<Content> {
     await disk.writeFile(path, bytes);
   }
 
-  /** Throws DATA_LOSS where the file is missing or neither slot is valid. */
+  /**
+   * What it holds is durable: a process that was killed may have left it in the system's memory only, and a power cut
+   * would take it back from whoever has acted on it. Throws DATA_LOSS where the file is missing or neither slot is
+   * valid.
+   */
   static async open<Content>(disk: Disk, path: string): Promise<TwoSlotFile<Content>> {
     const file = await disk.openFile(path);
     if (file === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
     try {
+      await file.sync();
       const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       if (first !== undefined && (second === undefined || first.sequence >= second.sequence))
         return new TwoSlotFile(file, 0, first, first.sequence === second?.sequence);

@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { Semaphore } from '../../group/index.js';
 import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 import { type Hole, inspect, without } from './table-check.js';
@@ -66,10 +67,11 @@ class LevelDatabase implements DiskDatabase {
     const to = hole === undefined ? until : hole.from - 1;
     const values: Uint8Array[] = [];
     for (let bytes = 0; bytes < maxBytes && from + values.length <= to; ) {
-      const wanted = Math.min(READ_ENTRIES, Math.max(1, Math.ceil((maxBytes - bytes) / this.meanBytes)));
       const first = from + values.length;
-      const keys = Array.from({ length: Math.min(wanted, to - first + 1) }, (_, at) => keyOf(first + at));
-      for (const value of await this.level.getMany(keys)) {
+      const fitting = Math.max(1, Math.ceil((maxBytes - bytes) / this.meanBytes));
+      // Larger ones may follow: so as many again as there are, and not at once all that would fit.
+      const wanted = Math.min(fitting, Math.max(FIRST_ENTRIES, values.length), READ_ENTRIES, to - first + 1);
+      for (const value of await this.getMany(first, wanted)) {
         if (value === undefined) return values;
         values.push(value);
         bytes += value.byteLength;
@@ -113,9 +115,14 @@ class LevelDatabase implements DiskDatabase {
   private async nextFrom(at: number, last: number): Promise<number> {
     const hole = this.holes.find(({ to }) => to >= at);
     const end = Math.min(at + READ_ENTRIES, last + 1, hole?.from ?? last + 1);
-    const values = await this.level.getMany(Array.from({ length: end - at }, (_, position) => keyOf(at + position)));
+    const values = await this.getMany(at, end - at);
     const found = values.findIndex((value) => value !== undefined);
     return found < 0 ? end : at + found;
+  }
+
+  private getMany(first: number, count: number): Promise<(Uint8Array | undefined)[]> {
+    const keys = Array.from({ length: count }, (_, at) => keyOf(first + at));
+    return reads.run(() => this.level.getMany(keys));
   }
 
   /**
@@ -172,8 +179,16 @@ function openFailure(path: string, error: unknown): unknown {
  */
 const BLOCK_CACHE_BYTES = 256 * 1024;
 
-/** Values that come over in one call of a read: how large they are is known from those before. */
+/** Values that come over in one call of a read: how large they are is known from those before … */
 const READ_ENTRIES = 256;
+/** … and of the first ones only from the last read. */
+const FIRST_ENTRIES = 8;
+
+/**
+ * Reads that LevelDB does at once for all of this process. Each takes one of libuv's threads, which writes need as
+ * well; and what a hundred have read would come over in one turn of the event loop.
+ */
+const reads = new Semaphore(4);
 
 /** LevelDB's values come over in one call; this bounds how many of the smallest ones. */
 const CHUNK_ENTRIES = 8192;

@@ -22,6 +22,9 @@ import { SegmentedLog } from './segmented-log.js';
 
 const UNFINISHED_SUFFIX = '.new';
 
+/** Where a group is made. */
+export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
+
 export const hardStatePath = (directory: string): string => join(directory, 'hard-state');
 export const markerPath = (directory: string): string => join(directory, 'marker');
 export const segmentsPath = (directory: string): string => join(directory, 'segments');
@@ -39,7 +42,7 @@ export async function createGroupFiles(
   settings: DatabaseSettings,
 ): Promise<void> {
   const { disk } = settings;
-  const unfinished = `${directory}${UNFINISHED_SUFFIX}`;
+  const unfinished = unfinishedPathOf(directory);
   const none = logIndex(0);
   await disk.remove(unfinished);
   await disk.makeDirectory(unfinished);

@@ -181,8 +181,13 @@ export class GroupStore implements StreamLog {
     return this.log.indexedThrough(logIndex(Math.min(through, this.committed)));
   }
 
-  newest(wanted: NamespaceFilter, afterCounter: number, through: LogIndex): Promise<NamedEvent | undefined> {
-    return this.log.newest(wanted, afterCounter, through);
+  newest(
+    wanted: NamespaceFilter,
+    afterCounter: number,
+    through: LogIndex,
+    turns: Turns = UNDIVIDED,
+  ): Promise<NamedEvent | undefined> {
+    return this.log.newest(wanted, afterCounter, through, turns);
   }
 
   addChildren(lineage: Lineage, from: LogIndex, through: LogIndex): Promise<LogIndex | undefined> {

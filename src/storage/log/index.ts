@@ -6,6 +6,7 @@ export {
   markerPath,
   openGroup,
   segmentsPath,
+  unfinishedPathOf,
 } from './group-files.js';
 export type { GroupStore } from './group-store.js';
 export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-file.js';

@@ -1,7 +1,7 @@
-import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { NamedEvent } from '../../stream/index.js';
-import { batchesOf, lastEventsOf, openStoredBatch } from '../../wire/index.js';
+import { inTurns, type NamedEvent, type Turns } from '../../stream/index.js';
+import { batchesOf, type LogRecord, lastEventsOf, openStoredBatch } from '../../wire/index.js';
 import type { Segment } from '../segment/index.js';
 
 /** So many sealed segments at most wait for their indexes before their records are read instead. */
@@ -21,6 +21,7 @@ export async function newestIn(
   segment: Segment,
   wanted: NamespaceFilter,
   afterCounter: number,
+  turns: Turns,
 ): Promise<NamedEvent | undefined> {
   try {
     const newest = await segment.namespaces.newest(wanted, afterCounter);
@@ -29,30 +30,41 @@ export async function newestIn(
     if (!(error instanceof FlotillaError && error.code === 'DATA_LOSS')) throw error;
     segment.namespaces.noteDamage();
   }
-  return await newestRead(segment, wanted, afterCounter);
+  return await newestRead(segment, wanted, afterCounter, turns);
 }
 
 async function newestRead(
   segment: Segment,
   wanted: NamespaceFilter,
   afterCounter: number,
+  turns: Turns,
 ): Promise<NamedEvent | undefined> {
   const { before, tail } = segment;
   let newest: NamedEvent | undefined;
   for (let next = logIndex(before.index + 1); next <= tail.index; ) {
     const records = await segment.read(next, tail.index, LIMITS.readChunkBytes);
-    for (const record of records) {
-      if (record.kind !== 'events') continue;
-      for (const batch of batchesOf(record)) {
-        const { baseCounter, actor } = batch.header;
-        for (const { namespace, position } of lastEventsOf(openStoredBatch(batch))) {
-          const id = { counter: counter(baseCounter + position), actor };
-          if (id.counter > (newest?.id.counter ?? afterCounter) && wanted.matches(namespace))
-            newest = { namespace, id };
-        }
+    newest = (await inTurns(turns, newestOf(records, wanted, newest?.id.counter ?? afterCounter))) ?? newest;
+    next = advanced(next, logIndex(next + records.length), 'reading a segment without an index');
+  }
+  return newest;
+}
+
+function* newestOf(
+  records: readonly LogRecord[],
+  wanted: NamespaceFilter,
+  afterCounter: number,
+): Work<NamedEvent | undefined> {
+  let newest: NamedEvent | undefined;
+  for (const record of records) {
+    if (record.kind !== 'events') continue;
+    for (const batch of batchesOf(record)) {
+      const { baseCounter, actor } = batch.header;
+      for (const { namespace, position } of lastEventsOf(openStoredBatch(batch))) {
+        const id = { counter: counter(baseCounter + position), actor };
+        if (id.counter > (newest?.id.counter ?? afterCounter) && wanted.matches(namespace)) newest = { namespace, id };
+        yield;
       }
     }
-    next = advanced(next, logIndex(next + records.length), 'reading a segment without an index');
   }
   return newest;
 }

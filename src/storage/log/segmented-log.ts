@@ -11,7 +11,7 @@ import {
 } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
 import { IndexedHistory } from '../../raft/index.js';
-import type { Lineage, NamedEvent, NamespaceRange, NamespaceTable } from '../../stream/index.js';
+import type { Lineage, NamedEvent, NamespaceRange, NamespaceTable, Turns } from '../../stream/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -234,12 +234,17 @@ export class SegmentedLog {
   }
 
   /** See `StreamLog.newest`. */
-  async newest(wanted: NamespaceFilter, afterCounter: number, through: LogIndex): Promise<NamedEvent | undefined> {
+  async newest(
+    wanted: NamespaceFilter,
+    afterCounter: number,
+    through: LogIndex,
+    turns: Turns,
+  ): Promise<NamedEvent | undefined> {
     return this.mending(async () => {
       for (const segment of this.segments.all.toReversed()) {
         if (segment.before.index >= through) continue;
         if (segment.tail.nextCounter - 1 <= afterCounter) break;
-        const found = await newestIn(segment, wanted, afterCounter);
+        const found = await newestIn(segment, wanted, afterCounter, turns);
         if (found !== undefined) return found;
       }
       return undefined;

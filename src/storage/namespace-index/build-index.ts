@@ -1,6 +1,6 @@
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { assert, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
+import { assert, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, placeOf, tailAfter } from '../../wire/index.js';
 import { type Disk, type DiskFile, encodeChecked } from '../disk/index.js';
 import {
@@ -88,7 +88,7 @@ class IndexWriter implements CopyFile {
     const names = new NameFilterWriter();
     const blocks = await this.writeDirectory(runs, names);
     const filter = { offset: this.offset, length: 0 };
-    this.append(names.encode());
+    this.append(await this.inSlices(names.encode()));
     filter.length = this.offset - filter.offset;
     const topAt = this.offset;
     this.append(
@@ -121,6 +121,14 @@ class IndexWriter implements CopyFile {
   private async sync(): Promise<void> {
     this.flush();
     await this.file.sync();
+  }
+
+  private async inSlices<Result>(work: Work<Result>): Promise<Result> {
+    for (;;) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+      if (this.pace.isDue) await this.pace.rest();
+    }
   }
 
   private async writeCopies(): Promise<GatheredRun[]> {

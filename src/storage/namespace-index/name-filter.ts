@@ -1,11 +1,13 @@
 import { crc32 } from 'node:zlib';
-import { FlotillaError, viewOf } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
+import { FlotillaError, LIMITS, viewOf, type Work } from '../../base/index.js';
+import { indexedPathOf, type NamespaceFilter } from '../../event/index.js';
 
 const BITS_PER_KEY = 16;
 /** With 16 bits a key, one absent key in a thousand is taken for one that is there. */
 const PROBES = 6;
 const CHECKSUM_BYTES = 4;
+/** Between two places where other work may go first. */
+const HASHES_AT_ONCE = 4096;
 const SLASH = 0x2f;
 
 /**
@@ -34,7 +36,7 @@ export class NameFilter {
 
   /** False only where none of the namespaces that are wanted is in the segment. */
   mayHold({ names, prefixes }: NamespaceFilter): boolean {
-    const keys = names ?? prefixes.map((prefix) => prefix.slice(0, prefix.lastIndexOf('/') + 1));
+    const keys = names ?? prefixes.map(indexedPathOf);
     return keys.some((key) => key === '' || this.has(Buffer.from(key)));
   }
 
@@ -55,19 +57,24 @@ export class NameFilterWriter {
     // The paths that it shares with the name before it are there.
     let shared = 0;
     while (shared < this.before.byteLength && this.before[shared] === name[shared]) shared++;
-    for (let end = name.indexOf(SLASH, shared); end !== -1; end = name.indexOf(SLASH, end + 1))
-      this.addKey(name.subarray(0, end + 1));
-    if (name.at(-1) !== SLASH) this.addKey(name);
+    let path = 0;
+    for (let paths = 0; paths < LIMITS.indexedPaths && name.includes(SLASH, path); paths++) {
+      path = name.indexOf(SLASH, path) + 1;
+      if (path > shared) this.addKey(name.subarray(0, path));
+    }
+    if (path < name.byteLength) this.addKey(name);
     this.before = name;
   }
 
-  encode(): Uint8Array {
+  *encode(): Work<Uint8Array> {
     const { hashes } = this;
     const bytes = Buffer.alloc(Math.max(1, Math.ceil(((hashes.length / 2) * BITS_PER_KEY) / 8)) + CHECKSUM_BYTES);
     const end = bytes.byteLength - CHECKSUM_BYTES;
-    for (let at = 0; at < hashes.length; at += 2)
+    for (let at = 0; at < hashes.length; at += 2) {
       for (const bit of probesOf(hashes[at] ?? 0, hashes[at + 1] ?? 0, end * 8))
         bytes[bit >>> 3] = (bytes[bit >>> 3] ?? 0) | (1 << (bit & 7));
+      if (at % HASHES_AT_ONCE === 0) yield;
+    }
     bytes.writeUInt32LE(crc32(bytes.subarray(0, end)), end);
     return bytes;
   }

@@ -1,16 +1,18 @@
-import { FlotillaError, type Term } from '../../base/index.js';
+import { FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
   type GroupChange,
   groupCommand,
+  lagOf,
   type Unparking,
 } from '../../machine/stream/index.js';
-import { ReadTurns } from '../read-turns.js';
 import type { StreamOptions } from '../stream-group.js';
 import { Feed } from './feed.js';
-import type { MemberPort, Seat } from './member.js';
+import { GroupShare } from './group-memory.js';
+import type { Delivery, MemberPort, Seat, Settlement } from './member.js';
 import type { AppendProgress } from './progress-keeper.js';
+import { PullingMember, type PullTerms } from './pulling-member.js';
 import { Runner, type RunnerFigures } from './runner.js';
 
 /** Which of a group's parked events are parked no more; undefined: nothing changes. */
@@ -25,17 +27,18 @@ interface Running {
 
 /** The consumer groups of a stream, as this node has them. They run on the stream's leader. */
 export class Consumers {
-  private readonly options: Pick<StreamOptions, 'group' | 'stored' | 'clock'>;
+  private readonly options: Pick<StreamOptions, 'group' | 'stored' | 'clock' | 'budget'>;
   private readonly append: AppendProgress;
-  private readonly turns: ReadTurns;
   private readonly running = new Map<string, Running>();
+  private readonly pulling = new Map<string, PullingMember>();
+  /** How many entries with progress of each group are proposed and have not taken effect. */
+  private readonly writing = new Map<string, number>();
   private runs = 0;
   private unparking: Promise<unknown> = Promise.resolve();
 
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
     this.append = append;
-    this.turns = new ReadTurns(options.clock);
   }
 
   /** What the members of a group hold; there are none on another node than the leader. */
@@ -92,6 +95,35 @@ export class Consumers {
     return runner.join(port);
   }
 
+  /** Events for a caller that answers for them by {@link settle}. Rejects as {@link join} does. */
+  pull(name: string, terms: PullTerms, signal?: AbortSignal): Promise<readonly Delivery[]> {
+    return this.pullingMember(name).pull(terms, signal);
+  }
+
+  /** Resolves when they are committed. Rejects with DELIVERY_EXPIRED where one counts no more: none does then. */
+  settle(name: string, settlement: Settlement): Promise<void> {
+    return this.pullingMember(name).settle(settlement);
+  }
+
+  private pullingMember(name: string): PullingMember {
+    const { clock, group } = this.options;
+    const state = group.state.machine.groups.get(name);
+    if (state === undefined) throw unknownGroup(name);
+    const known = this.pulling.get(state.name);
+    if (known !== undefined) return known;
+    const member: PullingMember = new PullingMember({
+      clock,
+      firstWaitMs: lagOf(state, group.state.machine.nextCounter) > 0 ? LIMITS.firstPullMs : 0,
+      leaseMs: state.settings.ackTimeoutMs,
+      join: (port) => this.join(name, port),
+      onLeft: () => {
+        if (this.pulling.get(state.name) === member) this.pulling.delete(state.name);
+      },
+    });
+    this.pulling.set(state.name, member);
+    return member;
+  }
+
   /** Called often: ends what another node leads now, and begins anew what was changed. */
   notice(): void {
     if (this.running.size === 0) return;
@@ -99,16 +131,13 @@ export class Consumers {
     for (const [name, { group: begun, term, runner }] of this.running) {
       const state = group.state.machine.groups.get(name);
       const reason = this.reasonToEnd(name, term, begun, state);
-      if (reason === undefined) continue;
-      this.running.delete(name);
-      runner.stop(reason);
+      if (reason !== undefined) runner.stop(reason);
     }
   }
 
   stop(): void {
     const reason = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; go on at another one');
     for (const { runner } of this.running.values()) runner.stop(reason);
-    this.running.clear();
   }
 
   private reasonToEnd(
@@ -122,26 +151,62 @@ export class Consumers {
     if (group.role !== 'leader' || group.term !== term)
       return new FlotillaError('NOT_LEADER', 'this node does not lead the stream any more: go on at its leader');
     if (state === undefined) return unknownGroup(name);
-    if (state.generation === begun.generation && state.settings === begun.settings) return undefined;
+    const { generation, settings, webhook } = begun;
+    if (state.generation === generation && state.settings === settings && state.webhook === webhook) return undefined;
     return new FlotillaError('NOT_READY', `group "${name}" was set back or changed: join it again`);
   }
 
   private begin(state: ConsumerGroup): Running {
-    const { group, stored, clock } = this.options;
+    const { group, stored, clock, budget } = this.options;
     const { name, position, settled, settings } = state;
-    const feed = new Feed({ group, stored, turns: this.turns, name, filter: settings.filter, position, settled });
-    const runner = new Runner({
+    // An event that is being answered would be delivered again, and answered twice.
+    if (this.writing.has(name))
+      throw new FlotillaError('NOT_READY', `group "${name}" still writes earlier answers: join it again`);
+    const memory = new GroupShare(budget.groupMemory);
+    const feed = new Feed({
+      group,
+      stored,
+      turns: budget.turns,
+      memory,
+      name,
+      filter: settings.filter,
+      position,
+      settled,
+    });
+    const runner: Runner = new Runner({
       group: state,
       term: group.term,
       clock,
       // 53 bits: a term, a run of the group in it, and a number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (++this.runs % 2 ** 8) * 2 ** 32,
       read: (signal) => feed.read(signal),
-      append: this.append,
+      append: (...entry) => this.appendFor(runner, ...entry),
+      memory,
+      onStopped: () => this.running.delete(name),
     });
     const running = { group: state, term: group.term, runner };
     this.running.set(state.name, running);
     return running;
+  }
+
+  /** A runner that has stopped may write the answers of its members until its successor begins. */
+  private async appendFor(
+    runner: Runner,
+    ...[progress, batch]: Parameters<AppendProgress>
+  ): ReturnType<AppendProgress> {
+    const { group: name } = progress;
+    if ((this.running.get(name)?.runner ?? runner) !== runner)
+      throw new FlotillaError('DELIVERY_EXPIRED', `group "${name}" was changed since: the events come again`);
+    const count = (entries: number): void => {
+      const open = (this.writing.get(name) ?? 0) + entries;
+      if (open === 0) this.writing.delete(name);
+      else this.writing.set(name, open);
+    };
+    const done = (): void => count(-1);
+    count(1);
+    const appended = this.append(progress, batch);
+    appended.then(({ index }) => this.options.group.state.reached(index)).then(done, done);
+    return await appended;
   }
 }
 

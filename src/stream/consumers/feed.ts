@@ -6,6 +6,7 @@ import { GlobReads } from '../glob-reads.js';
 import type { StreamLog } from '../ports.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
 import { firstOf, type StreamGroup } from '../stream-group.js';
+import { type GroupShare, weightOf } from './group-memory.js';
 import { isOvertaken } from './parked-copies.js';
 import { type Replay, Replays } from './replays.js';
 import { selected } from './selected.js';
@@ -14,6 +15,7 @@ export interface FeedOptions {
   readonly group: StreamGroup;
   readonly stored: Pick<StreamLog, 'search'>;
   readonly turns: ReadTurns;
+  readonly memory: GroupShare;
   readonly name: string;
   readonly filter: FilterTerms;
   /** Counter of the last event that is left out, and ranges of others behind it. */
@@ -64,22 +66,39 @@ export class Feed {
   }
 
   private async readSome(signal: AbortSignal): Promise<Pick<Fed, 'events' | 'replays'>> {
-    const { group, turns, settled } = this.options;
+    const { group, turns, settled, memory } = this.options;
     // What comes into the log later stands behind this record: new events, and what says that parked ones come again.
     const { appliedIndex: known } = group.state;
     this.next ??= (await group.indexOfCounter(counter(this.through + 1))) ?? logIndex(known + 1);
+    // Retention has overtaken the search: "not found" does not mean that the event is still to come.
+    if (firstOf(group).firstCounter > this.through + 1) {
+      this.next = undefined;
+      return { events: [], replays: [] };
+    }
     const replays = await this.replays.next();
-    if (replays.length > 0) return { events: [], replays };
+    if (replays.length > 0) {
+      for (const { event } of replays) memory.changed(weightOf(event));
+      return { events: [], replays };
+    }
     const from = this.next;
     await group.waitCommitted(from, signal);
     await group.state.reached(from);
-    const { appliedIndex, machine } = group.state;
-    const end = machine.nextCounter - 1;
-    const found = await this.matching.next(from, appliedIndex);
-    const events = await inTurns(turns, selected(found, this.filter, this.through));
-    this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
-    this.through = found.through === appliedIndex ? end : Math.max(this.through, events.at(-1)?.id.counter ?? 0);
-    return { events: events.filter(({ id }) => !isIn(settled, id.counter)), replays };
+    const events = await memory.reading(signal, async () => {
+      const { appliedIndex, machine } = group.state;
+      const end = machine.nextCounter - 1;
+      const found = await this.matching.next(from, appliedIndex);
+      const wanted = await inTurns(turns, selected(found, this.filter, this.through));
+      this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
+      this.through = found.through === appliedIndex ? end : Math.max(this.through, wanted.at(-1)?.id.counter ?? 0);
+      const open = wanted.filter(({ id }) => !isIn(settled, id.counter));
+      const [firstLeft] = open.splice(memory.keepable(open));
+      if (firstLeft !== undefined) {
+        this.through = firstLeft.id.counter - 1;
+        this.next = undefined;
+      }
+      return withOwnData(open);
+    });
+    return { events, replays };
   }
 
   /** What retention has given up can't be read any more: the group goes on behind it. */
@@ -91,4 +110,21 @@ export class Feed {
     if (this.next !== undefined && this.next <= index) this.next = undefined;
     return skipped;
   }
+}
+
+/** Small events share a buffer of this size: to allocate one costs more than all else that is done for an event. */
+const SLAB_BYTES = 2048;
+
+/** Copies their data: a view would keep all in memory that was read with it. */
+function withOwnData(events: readonly Event[]): Event[] {
+  let slab = new ArrayBuffer(0);
+  let used = 0;
+  return events.map((event) => {
+    const { byteLength } = event.data;
+    if (used + byteLength > slab.byteLength) [slab, used] = [new ArrayBuffer(Math.max(SLAB_BYTES, byteLength)), 0];
+    const data = new Uint8Array(slab, used, byteLength);
+    data.set(event.data);
+    used += byteLength;
+    return { ...event, data };
+  });
 }

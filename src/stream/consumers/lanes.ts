@@ -2,6 +2,14 @@ import { BoundedQueue } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange, GroupOrder } from '../../machine/stream/index.js';
 
+/** Where an event stands in the progress of its group. It outlives the event, which may be large. */
+export interface Place {
+  /** Counter of the first that is settled with it. */
+  readonly first: number;
+  /** The log says so, or is about to. */
+  isSettled: boolean;
+}
+
 /** An event that concerns a group and is not settled. */
 export interface OpenEvent {
   readonly event: Event;
@@ -10,7 +18,8 @@ export interface OpenEvent {
    * again these are counters of copies.
    */
   readonly range: CounterRange;
-  readonly isReplay: boolean;
+  /** One that was parked and comes again has none. */
+  readonly place: Place | undefined;
   /** That have failed. */
   attempts: number;
 }
@@ -32,15 +41,17 @@ export class Lanes {
     this.order = order;
   }
 
-  add(open: OpenEvent): void {
+  /** `isPaused`: it does not go out yet. Returns whether it is the next of its lane all the same: see {@link again}. */
+  add(open: OpenEvent, isPaused = false): boolean {
     const key = this.laneOf(open);
     const lane = key === undefined ? undefined : this.lanes.get(key);
     if (lane !== undefined) {
       lane.push(open);
-      return;
+      return false;
     }
     if (key !== undefined) this.lanes.set(key, new BoundedQueue(Number.POSITIVE_INFINITY));
-    this.fresh.push(open);
+    if (!isPaused) this.fresh.push(open);
+    return isPaused;
   }
 
   get hasNext(): boolean {

@@ -1,6 +1,7 @@
 import type { FlotillaError } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
+import type { AttemptReport } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
 
 /** An event as a member of a group gets it. */
@@ -39,11 +40,13 @@ export interface Settlement {
   readonly extended: readonly number[];
   /** It is appended with the acknowledgements, or neither is. */
   readonly batch?: SubmittedBatch | undefined;
+  /** Written down with it, of a webhook, which answers for one event at a time. */
+  readonly report?: AttemptReport | undefined;
 }
 
 /** A member's seat in a group. */
 export interface Seat {
-  /** It takes so many events more. */
+  /** It takes so many events more, or fewer. */
   grant(credit: number): void;
   /**
    * Resolves when the answers are committed, with the place of the batch where there is one. Rejects with

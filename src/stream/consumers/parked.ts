@@ -59,7 +59,8 @@ export function parkedCopy(group: string, { event, attempts }: OpenEvent, reason
       data,
       type,
       contentType,
-      metadata: new Map([...(metadata ?? []), ...about]),
+      // A producer's own keys of these names would be taken for ours.
+      metadata: new Map([...[...(metadata ?? [])].filter(([key]) => !KEYS.has(key)), ...about]),
     },
   ]);
 }

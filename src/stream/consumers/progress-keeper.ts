@@ -1,14 +1,16 @@
-import { MinHeap, type Term } from '../../base/index.js';
+import { BoundedQueue, type Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
+  type AttemptReport,
   type ConsumerGroup,
   type CounterRange,
   encodeProgress,
   type FailedEvent,
+  joined,
   type Progress,
 } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
-import type { OpenEvent } from './lanes.js';
+import type { OpenEvent, Place } from './lanes.js';
 
 /** Appends progress, with a batch or without one. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
@@ -19,6 +21,7 @@ interface Changes {
   readonly failed: readonly FailedEvent[];
   readonly acknowledged: number;
   readonly parked: number;
+  readonly report?: AttemptReport | undefined;
 }
 
 /** One that waits for its place in the log. */
@@ -35,33 +38,42 @@ export class ProgressKeeper {
   private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
   private readonly term: Term;
   private readonly append: AppendProgress;
-  /** First counters of the ranges of events that are not settled; those that are go when they are the least. */
-  private readonly firsts = new MinHeap<number>((left, right) => left - right);
-  private readonly open = new Set<number>();
-  /** How many events are open that were parked, and came again. */
-  private openReplays = 0;
+  /** Of all events that are not settled, and of some that are, in the order of the stream. */
+  private readonly places = new BoundedQueue<Place>(Number.POSITIVE_INFINITY);
+  /** So many events are not settled, those that were parked and came again included. */
+  openCount = 0;
   /** Everything that concerns the group is known up to this counter. */
   private known: number;
+  /** The last position that was committed from here. */
+  private committed: number;
   private skipped = 0;
   private waiting: Waiting[] = [];
   private isWriting = false;
-  private written: number;
+  /** Entries with a batch that are on their way into the log. */
+  private batches = 0;
 
   constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
     this.group = group;
     this.term = term;
     this.append = append;
     this.known = group.position;
-    this.written = group.position;
+    this.committed = group.position;
   }
 
-  get openCount(): number {
-    return this.open.size + this.openReplays;
+  /** Whether something is on its way into the log. */
+  get isBusy(): boolean {
+    return this.isWriting || this.batches > 0;
+  }
+
+  /** Whether the group has passed events that do not concern it, and no answer of a member is to come that says so. */
+  get isAheadOfLog(): boolean {
+    return this.openCount === 0 && this.known > this.committed;
   }
 
   /** The group has read on. */
   read(events: readonly OpenEvent[], through: number, skipped: number): void {
-    this.reopen(events);
+    for (const { place } of events) if (place !== undefined) this.places.push(place);
+    this.openCount += events.length;
     this.known = through;
     this.skipped += skipped;
   }
@@ -77,9 +89,14 @@ export class ProgressKeeper {
   /** The same, in one entry with a batch. */
   async noteWith(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
     // Its events still count as open: what is written meanwhile must not go past them.
-    const place = await this.append(this.encoded([changes], 0, 0), batch);
-    this.close(changes.settled);
-    return place;
+    this.batches++;
+    try {
+      const place = await this.append(this.encoded([changes], 0, 0), batch);
+      this.mark(changes.settled, true);
+      return place;
+    } finally {
+      this.batches--;
+    }
   }
 
   /** Never rejects. */
@@ -88,16 +105,18 @@ export class ProgressKeeper {
     this.isWriting = true;
     while (this.waiting.length > 0) {
       const written = this.waiting.splice(0);
-      const { skipped, written: before } = this;
+      const { skipped } = this;
       this.skipped = 0;
-      for (const { settled } of written) this.close(settled);
+      for (const { settled } of written) this.mark(settled, true);
+      const { position } = this;
       try {
-        await this.append(this.encoded(written, this.position, skipped));
+        await this.append(this.encoded(written, position, skipped));
+        this.committed = position;
+        this.forgetSettled();
         for (const { resolve } of written) resolve();
       } catch (error) {
         // Nothing of it is in the log: what is written next must not go past these events.
-        for (const { settled } of written) this.reopen(settled);
-        this.written = before;
+        for (const { settled } of written) this.mark(settled, false);
         this.skipped += skipped;
         for (const { reject } of written) reject(error);
       }
@@ -107,46 +126,53 @@ export class ProgressKeeper {
 
   /** Everything up to this counter is settled. */
   private get position(): number {
-    for (let first = this.firsts.least; first !== undefined && !this.open.has(first); first = this.firsts.least)
-      this.firsts.pop();
-    this.written = Math.max(this.written, (this.firsts.least ?? this.known + 1) - 1);
-    return this.written;
+    let at = 0;
+    while (this.places.at(at)?.isSettled === true) at++;
+    return (this.places.at(at)?.first ?? this.known + 1) - 1;
   }
 
-  private reopen(events: readonly OpenEvent[]): void {
-    for (const { range, isReplay } of events) {
-      if (isReplay) {
-        this.openReplays++;
-        continue;
-      }
-      this.firsts.push(range[0]);
-      this.open.add(range[0]);
-    }
+  /** Nothing is on its way into the log. */
+  private forgetSettled(): void {
+    while (this.places.peek()?.isSettled === true) this.places.shift();
+    // One that stays open for long does not keep all others behind it.
+    if (this.places.length <= 2 * this.openCount) return;
+    for (const place of this.places.drain()) if (!place.isSettled) this.places.push(place);
   }
 
-  private close(settled: readonly OpenEvent[]): void {
-    for (const { range, isReplay } of settled)
-      if (isReplay) this.openReplays--;
-      else this.open.delete(range[0]);
+  private mark(events: readonly OpenEvent[], isSettled: boolean): void {
+    for (const { place } of events) if (place !== undefined) place.isSettled = isSettled;
+    this.openCount += isSettled ? -events.length : events.length;
   }
 
   private encoded(changes: readonly Changes[], position: number, skipped: number): Progress {
     const { name, generation } = this.group;
-    const sum = (count: (each: Changes) => number): number => changes.reduce((total, each) => total + count(each), 0);
-    const settled = changes.flatMap((each) => each.settled);
-    const rangesOf = (isReplay: boolean): CounterRange[] =>
-      settled.filter((event) => event.isReplay === isReplay).map(({ range }) => range);
-    const replayed = rangesOf(true);
+    const settled: CounterRange[] = [];
+    const replayed: CounterRange[] = [];
+    const failed: FailedEvent[] = [];
+    const reports = changes.flatMap(({ report }) => report ?? []);
+    let acknowledged = 0;
+    let parked = 0;
+    for (const each of changes) {
+      for (const { range, place } of each.settled) {
+        if (place === undefined) replayed.push(range);
+        // What lies below the position is known to be settled.
+        else if (range[1] > position) settled.push(range);
+      }
+      failed.push(...each.failed);
+      acknowledged += each.acknowledged;
+      parked += each.parked;
+    }
     const payload = encodeProgress({
       group: name,
       generation,
       position,
-      settled: rangesOf(false),
+      settled: joined(settled),
       ...(replayed.length === 0 ? {} : { replayed }),
-      failed: changes.flatMap(({ failed }) => failed),
-      acknowledged: sum(({ acknowledged }) => acknowledged),
-      parked: sum(({ parked }) => parked),
+      failed,
+      acknowledged,
+      parked,
       skipped,
+      ...(reports.length === 0 ? {} : { reports }),
     });
     return { term: this.term, group: name, generation, payload };
   }

@@ -1,9 +1,12 @@
-import { FlotillaError, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import { sizeOf } from '../../event/index.js';
 import type { Clock, Timer } from '../../group/index.js';
 import type { Proposed } from '../../machine/index.js';
-import type { ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
+import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
 import type { Fed } from './feed.js';
+import { type GroupShare, weightOf } from './group-memory.js';
 import { Lanes, type OpenEvent } from './lanes.js';
+import { type Held, idlestOf, type Member } from './leases.js';
 import type { Delivery, MemberPort, Refusal, Seat, Settlement } from './member.js';
 import { parkedCopy } from './parked.js';
 import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
@@ -18,31 +21,15 @@ export interface RunnerOptions {
   /** The next events of the group; waits where there are none. */
   readonly read: (signal: AbortSignal) => Promise<Fed>;
   readonly append: AppendProgress;
+  readonly memory: GroupShare;
+  /** Called once, when it stops for whatever reason: a member that joins later needs another runner. */
+  readonly onStopped: () => void;
 }
 
 export interface RunnerFigures {
   /** Events that members hold. */
   readonly inFlight: number;
   readonly members: readonly { readonly address: string; readonly inFlight: number }[];
-}
-
-/** An event that a member holds. */
-interface Held {
-  readonly id: number;
-  readonly open: OpenEvent;
-  readonly member: Member;
-  untilMs: number;
-  /** Its answer is on its way into the log. */
-  isSettling: boolean;
-}
-
-interface Member {
-  readonly port: MemberPort;
-  readonly holds: Set<Held>;
-  credit: number;
-  /** Of events that its connection is to take first: from so many on, and while it has to wait, it gets no more. */
-  unsentBytes: number;
-  isWaiting: boolean;
 }
 
 /**
@@ -60,9 +47,9 @@ export class Runner {
   private readonly pauses = new Set<Timer>();
   private readonly ending = new AbortController();
   private lastDelivery: number;
-  private bytes = 0;
   private known: number;
   private timer: Timer | undefined;
+  private positionTimer: Timer | undefined;
   /** Wakes the reading, which has stopped for want of room. */
   private roomMade: () => void = () => undefined;
   private isPlanned = false;
@@ -79,12 +66,12 @@ export class Runner {
 
   /** What the members hold. */
   get figures(): RunnerFigures {
-    const members = [...this.members].map(({ port: { address }, holds }) => ({ address, inFlight: holds.size }));
+    const members = [...this.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
     return { inFlight: this.held.size, members };
   }
 
   join(port: MemberPort): Seat {
-    const member: Member = { port, holds: new Set(), credit: 0, unsentBytes: 0, isWaiting: false };
+    const member: Member = { port, inFlight: 0, credit: 0, unsentBytes: 0, isWaiting: false };
     this.members.add(member);
     return {
       grant: (credit) => {
@@ -100,7 +87,10 @@ export class Runner {
   stop(reason: FlotillaError): void {
     if (this.ending.signal.aborted) return;
     this.ending.abort();
+    this.options.onStopped();
     this.timer?.cancel();
+    this.positionTimer?.cancel();
+    this.options.memory.close();
     for (const pause of this.pauses) pause.cancel();
     this.roomMade();
     for (const { port } of this.members) port.ended(reason);
@@ -118,18 +108,22 @@ export class Runner {
       while (!signal.aborted) {
         const { events, replays, through, skipped } = await read(signal);
         if (signal.aborted) return;
-        const open = replays.map((replay): OpenEvent => ({ ...replay, isReplay: true, attempts: 0 }));
+        const open = replays.map((replay): OpenEvent => ({ ...replay, place: undefined, attempts: 0 }));
         for (const event of events) {
-          open.push({ event, range: [this.known + 1, event.id.counter], isReplay: false, attempts: 0 });
+          const first = this.known + 1;
+          open.push({ event, range: [first, event.id.counter], place: { first, isSettled: false }, attempts: 0 });
           this.known = event.id.counter;
         }
         this.progress.read(open, through, skipped);
         for (const each of open) {
-          each.attempts = failed.get(each.range[1])?.[1] ?? 0;
-          this.bytes += each.event.data.byteLength;
-          this.lanes.add(each);
+          const [, attempts, retryMs] = failed.get(each.range[1]) ?? [0, 0, 0];
+          each.attempts = attempts;
+          // What waits for its next attempt goes on doing so under another leader.
+          const pauseMs = retryMs === 0 ? 0 : retryMs - this.options.clock.utcMs();
+          if (this.lanes.add(each, pauseMs > 0)) this.againAfter(pauseMs, each);
         }
         this.plan();
+        this.planPosition();
         while (this.isFull && !signal.aborted)
           await new Promise<void>((resolve) => {
             this.roomMade = resolve;
@@ -141,7 +135,7 @@ export class Runner {
   }
 
   private get isFull(): boolean {
-    return this.progress.openCount >= LIMITS.groupEvents || this.bytes >= LIMITS.groupBytes;
+    return this.progress.openCount >= LIMITS.groupEvents || this.options.memory.bytes >= LIMITS.groupBytes;
   }
 
   // And go out
@@ -157,21 +151,33 @@ export class Runner {
   }
 
   private deliver(): void {
-    const batches = new Map<Member, Delivery[]>();
-    while (this.lanes.hasNext && this.held.size < this.options.group.settings.maxInFlight) {
-      const member = this.idlest();
-      if (member === undefined) break;
-      const open = this.lanes.next();
-      if (open === undefined) break;
-      const deliveries = batches.get(member) ?? [];
-      batches.set(member, deliveries);
-      deliveries.push(this.handOut(open, member));
+    const given = new Map<Member, OpenEvent[]>();
+    const { maxInFlight, maxInFlightPerMember } = this.options.group.settings;
+    for (let left = maxInFlight - this.held.size; left > 0; left--) {
+      const member = this.lanes.hasNext ? idlestOf(this.members, maxInFlightPerMember) : undefined;
+      const open = member && this.lanes.next();
+      if (member === undefined || open === undefined) break;
+      member.credit--;
+      member.inFlight++;
+      member.unsentBytes += sizeOf(open.event);
+      const events = given.get(member);
+      if (events === undefined) given.set(member, [open]);
+      else events.push(open);
     }
-    for (const [member, deliveries] of batches) this.send(member, deliveries);
+    for (const [member, events] of given) this.send(member, events);
     this.watch();
   }
 
-  private send(member: Member, deliveries: readonly Delivery[]): void {
+  /** What goes together is numbered one by one, in the order of the stream. */
+  private send(member: Member, events: readonly OpenEvent[]): void {
+    const untilMs = this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs;
+    const deliveries = events
+      .toSorted((left, right) => left.event.id.counter - right.event.id.counter)
+      .map((open): Delivery => {
+        const id = ++this.lastDelivery;
+        this.held.set(id, { id, open, member, untilMs, isSettling: false });
+        return { id, attempt: open.attempts + 1, event: open.event };
+      });
     const goOn = (): void => {
       member.isWaiting = false;
       member.unsentBytes = 0;
@@ -183,38 +189,16 @@ export class Runner {
     else void taken.then(goOn);
   }
 
-  private idlest(): Member | undefined {
-    const { maxInFlightPerMember } = this.options.group.settings;
-    let idlest: Member | undefined;
-    for (const member of this.members)
-      if (
-        member.credit > 0 &&
-        !member.isWaiting &&
-        member.unsentBytes < LIMITS.readResponseBytes &&
-        member.holds.size < (idlest?.holds.size ?? maxInFlightPerMember)
-      )
-        idlest = member;
-    return idlest;
-  }
-
-  private handOut(open: OpenEvent, member: Member): Delivery {
-    const id = ++this.lastDelivery;
-    const untilMs = this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs;
-    const held: Held = { id, open, member, untilMs, isSettling: false };
-    member.credit--;
-    member.unsentBytes += open.event.data.byteLength;
-    member.holds.add(held);
-    this.held.set(id, held);
-    return { id, attempt: open.attempts + 1, event: open.event };
-  }
-
   // Until they are answered for
 
   private async settle(
     member: Member,
-    { acknowledged, refused, extended, batch }: Settlement,
+    { acknowledged, refused, extended, batch, report }: Settlement,
   ): Promise<Proposed | undefined> {
     const nowMs = this.options.clock.nowMs();
+    const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
+    if (new Set(ids).size < ids.length)
+      throw invalidArgument('settlement.answers: there are two for one delivery; none of them counts');
     const find = (id: number): Held => {
       const held = this.held.get(id);
       if (held?.member === member && !held.isSettling) return held;
@@ -223,15 +207,16 @@ export class Runner {
     const done = acknowledged.map(find);
     const failures = refused.map((refusal) => ({ held: find(refusal.id), refusal }));
     for (const held of extended.map(find)) this.extend(held, nowMs);
-    for (const { held, refusal } of failures) this.fail(held, refusal);
-    if (done.length === 0 && batch === undefined) return undefined;
+    const noted = failures.map(({ held, refusal }) => this.fail(held, refusal, report));
     for (const held of done) held.isSettling = true;
     const settled = done.map(({ open }) => open);
-    const changes = { settled, failed: [], acknowledged: done.length, parked: 0 };
+    const changes = { settled, failed: [], acknowledged: done.length, parked: 0, report };
     let place: Proposed | undefined;
     try {
-      if (batch === undefined) await this.progress.note(changes);
-      else place = await this.progress.noteWith(changes, batch);
+      // They come first: once the batch is committed, nothing of its settlement may fail.
+      if (noted.length > 0) await Promise.all(noted);
+      if (batch !== undefined) place = await this.progress.noteWith(changes, batch);
+      else if (done.length > 0) await this.progress.note(changes);
     } catch (error) {
       // They are still the member's: it may answer once more.
       for (const held of done) {
@@ -254,40 +239,60 @@ export class Runner {
 
   private release(held: Held): void {
     this.held.delete(held.id);
-    held.member.holds.delete(held);
+    held.member.inFlight--;
     // Others may have waited for its place.
     if (this.lanes.hasNext) this.plan();
   }
 
   private closed(settled: readonly OpenEvent[]): void {
     for (const open of settled) {
-      this.bytes -= open.event.data.byteLength;
+      this.options.memory.changed(-weightOf(open.event));
       this.lanes.settled(open);
     }
     if (!this.isFull) this.roomMade();
     this.plan();
+    this.planPosition();
   }
 
-  /** An attempt has failed: the event comes again after a pause, or is parked. */
-  private fail(held: Held, { retryMs, parkedFor }: Omit<Refusal, 'id'>): void {
+  /** Without this, the lag of a group would count events that its filter leaves out until it selects one again. */
+  private planPosition(): void {
+    if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.ending.signal.aborted) return;
+    const again = (): void => {
+      this.positionTimer = undefined;
+      this.planPosition();
+    };
+    this.positionTimer = this.options.clock.after(LIMITS.groupPositionMs, () => {
+      if (!this.progress.isAheadOfLog) again();
+      else void this.progress.note({ settled: [], failed: [], acknowledged: 0, parked: 0 }).then(again, again);
+    });
+  }
+
+  /** An attempt has failed: the event comes again after a pause, or is parked. Resolves when that is committed. */
+  private fail(held: Held, { retryMs, parkedFor }: Omit<Refusal, 'id'>, report?: AttemptReport): Promise<void> {
     const { settings } = this.options.group;
     const { open } = held;
     this.release(held);
     open.attempts++;
-    if (parkedFor !== undefined || open.attempts >= settings.maxDeliveries) {
-      void this.park(open, parkedFor ?? `not acknowledged in ${open.attempts} attempts`);
-      return;
-    }
+    const isLast = open.attempts >= settings.maxDeliveries && report?.pausedFor === undefined;
+    if (parkedFor !== undefined || isLast)
+      return this.park(open, parkedFor ?? `not acknowledged in ${open.attempts} attempts`, report);
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (open.attempts - 1));
     const pauseMs = retryMs ?? backoffMs;
     const failed: FailedEvent = [open.range[1], open.attempts, this.options.clock.utcMs() + pauseMs];
-    this.progress.note({ settled: [], failed: [failed], acknowledged: 0, parked: 0 }).catch(() => {
-      // Whoever leads now counts one attempt less.
-    });
+    const noted = this.progress.note({ settled: [], failed: [failed], acknowledged: 0, parked: 0, report });
     this.againAfter(pauseMs, open);
+    return noted;
+  }
+
+  /** Its member has left, or has not answered in time. */
+  private expire(held: Held): void {
+    this.fail(held, { retryMs: 0 }).catch(() => {
+      // The event comes again all the same; the next leader counts one attempt less.
+    });
   }
 
   private againAfter(pauseMs: number, open: OpenEvent): void {
+    if (this.ending.signal.aborted) return;
     const pause = this.options.clock.after(pauseMs, () => {
       this.pauses.delete(pause);
       this.lanes.again(open);
@@ -296,22 +301,37 @@ export class Runner {
     this.pauses.add(pause);
   }
 
-  /** Its copy is in the stream exactly where the group is done with it. Never rejects. */
-  private async park(open: OpenEvent, reason: string): Promise<void> {
+  /** Its copy is in the stream exactly where the group is done with it. */
+  private async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
     const copy = parkedCopy(this.options.group.name, open, reason);
     try {
-      await this.progress.noteWith({ settled: [open], failed: [], acknowledged: 0, parked: 1 }, { body: copy });
+      await this.progress.noteWith(
+        { settled: [open], failed: [], acknowledged: 0, parked: 1, report },
+        { body: copy, isOwn: true },
+      );
       this.closed([open]);
-    } catch {
+    } catch (error) {
       // Too much waits, or the disk is full: the event is as it was.
       this.againAfter(this.options.group.settings.backoffMaxMs, open);
+      throw error;
     }
   }
 
   private leave(member: Member): void {
     if (!this.members.delete(member)) return;
-    for (const held of [...member.holds]) if (!held.isSettling) this.fail(held, { retryMs: 0 });
+    for (const held of [...this.held.values()]) if (held.member === member && !held.isSettling) this.expire(held);
     this.plan();
+    this.endWithoutMembers();
+  }
+
+  /** What it holds in memory would wait for nobody. Members that are only on their way to another node come back. */
+  private endWithoutMembers(): void {
+    if (this.members.size > 0) return;
+    this.options.clock.after(LIMITS.abandonedGroupMs, () => {
+      if (this.members.size > 0 || this.ending.signal.aborted) return;
+      if (this.held.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
+      else this.stop(new FlotillaError('NOT_READY', 'the group has no members: join it again'));
+    });
   }
 
   /** Takes back what was not answered for in time. */
@@ -331,7 +351,7 @@ export class Runner {
       if (held.untilMs > nowMs) break;
       // What is on its way into the log is not over before it is there.
       if (held.isSettling) this.extend(held, nowMs);
-      else this.fail(held, { retryMs: 0 });
+      else this.expire(held);
     }
     this.watch();
   }

@@ -49,7 +49,10 @@ test('where the leader does not answer a member gets its events by way of anothe
     formCluster: unused,
     removeMember: unused,
     transferLeadership: unused,
-    getStatus: async () => ({ clusterId: 'c'.repeat(32), actorId: 1, activeVersion: 1, nodes: [] }),
+    drainMember: unused,
+    balanceStreams: unused,
+    getStatus: unused,
+    listMembers: async () => ({ members: [] }),
   });
   server.add(proto.GroupServiceDefinition, {
     createGroup: async () => ({ group: GROUP }),

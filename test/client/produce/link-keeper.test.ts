@@ -137,6 +137,27 @@ test('its node is lost while it changes over: the link that stands already is ta
   assert.equal(scene.keeper.open, leader);
 });
 
+test('the leader is replaced while it changes over to it: it goes to the next one', async (context) => {
+  const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
+  const link = await scene.opened();
+  scene.keeper.leaderKnown(link, 'b:1');
+  const former = await scene.stands();
+  scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'c:1 leads now', { leader: 'c:1' }), true);
+  scene.tick(0);
+  assert.equal(former.closed, true);
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
+});
+
+test('its node is silent, and may have waited for the leader: a third one is asked before that', async (context) => {
+  const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
+  const link = await scene.opened();
+  scene.keeper.leaderKnown(link, 'b:1');
+  await scene.fails();
+  scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 has not answered'));
+  scene.tick(0);
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
+});
+
 test('a leader that could not be reached is not tried again, until it leads anew', async (context) => {
   const scene = new Scene(context, 'a:1');
   const link = await scene.opened();

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { ErrorCode } from '../../../src/base/index.js';
+import { type ErrorCode, FlotillaError } from '../../../src/base/index.js';
 import { FlotillaClient, type Producer } from '../../../src/client/index.js';
 import type { Handlers } from '../../../src/rpc/index.js';
-import type { proto } from '../../../src/wire/index.js';
+import { failureToProto, type proto } from '../../../src/wire/index.js';
 import { startFixture } from '../../rpc/rpc-fixture.js';
 
 const INCARNATION = '7'.repeat(32);
@@ -30,7 +30,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
     came.push(`${producer?.sequence}:${packed?.count}`);
     const told = answers.shift();
     if (typeof told === 'string')
-      return { $case: 'failure', value: { code: told, message: `the node said ${told}`, leader: '' } };
+      return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node said ${told}`)) };
     await told;
     const firstId = `${1000 + (producer?.sequence ?? 0)}.1`;
     const entry = { term: 1, logIndex: 2, incarnation: INCARNATION };
@@ -142,7 +142,7 @@ test('events are taken as they are at the call; what makes no batch is refused t
   await Promise.all([first, second]);
   assert.deepEqual(came, ['5:1', '6:1']);
   await assert.rejects(producer.append([]), { code: 'INVALID_ARGUMENT' });
-  await assert.rejects(producer.append([{ namespace: '' }]), { code: 'INVALID_ARGUMENT', message: /namespace/ });
+  await assert.rejects(producer.append([{ namespace: ' ' }]), { code: 'INVALID_ARGUMENT', message: /namespace/ });
 });
 
 test('closing waits for what was appended; the client closes those that are open', async (context) => {

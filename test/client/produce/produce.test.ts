@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
+import { openBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, code, only } from '../../support/fake-cluster.js';
 import type { Verdict } from '../../support/fake-node.js';
 import { until } from '../../support/until.js';
@@ -143,6 +144,35 @@ test('a final refusal of one call spares the others of its batch', async () => {
   assert.deepEqual(log.texts(), ['good', 'fine']);
 });
 
+test('a call whose event a refusal names is alone at once, and the others travel on together', async () => {
+  const { nodes, log } = await cluster(1);
+  const client = clientOf(nodes);
+  only(nodes).onBatch = ({ body }) => {
+    const events = openBody(body);
+    for (let at = 0; at < events.count; at++)
+      if (Buffer.from(events.dataOf(at)).toString() === 'bad')
+        return { failure: { code: 'SCHEMA_VIOLATION', message: `events[${at}].data must be good` } };
+    return 'append';
+  };
+  const isBad = (call: number): boolean => call % 100 === 50;
+  const results = await Promise.allSettled(
+    Array.from({ length: 500 }, (_, call) => {
+      const data = isBad(call) ? 'bad' : String(call);
+      return client.append([
+        { namespace: '/a', data: `first ${call}` },
+        { namespace: '/a', data },
+      ]);
+    }),
+  );
+  assert.deepEqual(
+    results.map(({ status }) => status === 'rejected'),
+    results.map((_, call) => isBad(call)),
+  );
+  assert.equal(log.texts().length, 2 * 495);
+  // All together, and then four for each: what was before it, itself, what is behind it, and that once more.
+  assert.ok(only(nodes).received.length <= 1 + 5 * 4, `${only(nodes).received.length} batches`);
+});
+
 test('a stream that is refused as a whole rejects its calls with that code', async () => {
   const { nodes } = await cluster(1);
   only(nodes).onBatch = () => ({ end: new FlotillaError('NOT_FOUND', 'stream "x": there is none') });
@@ -257,6 +287,10 @@ test('it says when as much waits as should', async () => {
   assert.equal(calls.length, LIMITS.clientBufferBytes / (1024 * 1024));
   const drained = client.drained();
   assert.ok(drained !== undefined);
+  const stop = new AbortController();
+  const stopped = assert.rejects(Promise.resolve(client.drained({ signal: stop.signal })), code('CANCELLED'));
+  stop.abort();
+  await stopped;
   hold.resolve('append');
   await drained;
   assert.equal(client.writable, true);
@@ -268,7 +302,7 @@ test('bad events are refused at once, with the field', async () => {
   const client = clientOf(nodes);
   const refused = (message: RegExp) => (error: unknown) =>
     code('INVALID_ARGUMENT')(error) && error instanceof Error && message.test(error.message);
-  await assert.rejects(client.produce({ namespace: '' }), refused(/event\.namespace/));
+  await assert.rejects(client.produce({ namespace: ' ' }), refused(/event\.namespace/));
   await assert.rejects(client.produce({ namespace: '/$parked/x' }), refused(/event\.namespace/));
   await assert.rejects(
     client.append([{ namespace: '/a' }, { namespace: '/a', parentId: '4.' }]),
@@ -293,12 +327,14 @@ test('bad events are refused at once, with the field', async () => {
   await assert.rejects(untyped.append(undefined), refused(/^events: they must be an array/));
   await assert.rejects(untyped.append([{ namespace: '/a' }, undefined]), refused(/^events\[1\]: it must be an object/));
   await assert.rejects(
-    client.produce({ namespace: '/a', data: new Uint8Array(LIMITS.eventDataBytes + 1) }),
+    client.produce({ namespace: '/a', data: new Uint8Array(LIMITS.eventDataBytesMax + 1) }),
     code('MESSAGE_TOO_LARGE'),
   );
   assert.throws(() => new FlotillaClient({ hosts: 'localhost:70000' }), refused(/port/));
   assert.throws(() => new FlotillaClient({ stream: 'no such/name' }), refused(/stream/));
   assert.equal(only(nodes).received.length, 0);
+  // How large an event may be is for the node to say, up to there.
+  await client.produce({ namespace: '/a', data: new Uint8Array(LIMITS.eventDataBytes + 1) });
 });
 
 test('close waits for what was produced, and refuses what comes later', async () => {

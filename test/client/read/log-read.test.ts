@@ -20,6 +20,7 @@ async function nodeWith(
   const { mischief = [], through = log.records.length } = options;
   const requests: proto.ReadLogRequest[] = [];
   const handlers: Handlers<typeof proto.BackupServiceDefinition> = {
+    restoreLog: async () => assert.fail('nothing is restored'),
     readLog: async (request, sink) => {
       requests.push(request);
       const harm = mischief.shift();

@@ -91,6 +91,10 @@ async function aggregates(client: FlotillaClient, id: string): Promise<void> {
   await order.change(({ total }) => (total > 0 ? [{ namespace: `/orders/${id}/paid`, data: { by: 'cash' } }] : []));
   // @ts-expect-error The data is wrong.
   await order.change(() => [{ namespace: `/orders/${id}/paid`, data: { by: 'cheque' } }]);
+  client.typed(shop).aggregate({ glob: ['/orders/*/paid', '/ticks'] }, 0, (count, event) => {
+    same<Same<typeof event.template, '/orders/{id}/paid' | '/ticks'>>();
+    return count + 1;
+  });
 }
 
 /** What is written has the form that the schema takes, what is read the one that it gives. */

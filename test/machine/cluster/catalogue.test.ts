@@ -74,8 +74,57 @@ test('a stream that wants more replicas than there are members gets them as othe
   assert.deepEqual(placesIn(machine.state), [[1], [1]]);
   apply(machine, takeIn(member(2), 5));
   apply(machine, takeIn(member(3), 6));
-  apply(machine, takeIn(member(4), 7));
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3], [1]]);
+});
+
+/** How many replicas the members have, and how many they are to lead. */
+const loadsIn = (state: ClusterState, ...actors: number[]): (readonly [replicas: number, leaders: number])[] => {
+  const placements = state.streams.flatMap(({ placement }) => placement ?? []);
+  return actors.map((actor) => [
+    placements.filter(({ replicas }) => replicas.includes(actorId(actor))).length,
+    placements.filter(({ leader }) => leader === actor).length,
+  ]);
+};
+
+test('members that join take their share, of which nothing moves that could stay', () => {
+  const machine = applied(foundedBy(1, 2, 3), ...Array.from({ length: 100 }, (_, n) => create(`stream-${n}`)));
+  assert.deepEqual(
+    loadsIn(machine.state, 1, 2, 3).map(([, leaders]) => leaders),
+    [34, 33, 33],
+  );
+  for (const [actor, share] of [
+    [4, 75],
+    [5, 60],
+    [6, 50],
+    [7, 300 / 7],
+  ] as const) {
+    const before = placesIn(machine.state);
+    apply(machine, takeIn(member(actor), 10 + actor));
+    const after = placesIn(machine.state);
+    const moved = after.flatMap((replicas, at) => replicas.filter((each) => !before[at]?.includes(each)));
+    assert.ok(Math.abs(moved.length - share) <= 1, `${moved.length} replicas moved, the share is ${share}`);
+    assert.ok(moved.every((each) => each === actor));
+    const actors = Array.from({ length: actor }, (_, at) => at + 1);
+    for (const [replicas, leaders] of loadsIn(machine.state, ...actors)) {
+      assert.ok(Math.abs(replicas - share) <= 2, `${replicas} replicas`);
+      assert.ok(leaders <= 1.3 * (100 / actor), `${leaders} of 100 leaders among ${actor}`);
+    }
+  }
+  for (const leaving of [1, 4, 6, 2]) apply(machine, leavingCommand(LEADER, member(leaving)));
+  assert.deepEqual(
+    loadsIn(machine.state, 3, 5, 7).map(([replicas]) => replicas),
+    [100, 100, 100],
+  );
+  for (const [, leaders] of loadsIn(machine.state, 3, 5, 7)) assert.ok(leaders <= 1.3 * (100 / 3), `${leaders}`);
+});
+
+test('a founder from which a stream has moved away comes back as one that learns the members from the log', () => {
+  const machine = applied(foundedBy(1, 2, 3, 4), create('a'), leavingCommand(LEADER, member(1)));
+  assert.deepEqual(streamNamed(machine.state, 'a')?.placement?.later, [4]);
+  apply(machine, takeIn(member(1), 5, member(1).instance));
+  apply(machine, leavingCommand(LEADER, member(2)));
+  const { replicas, founders, later } = streamNamed(machine.state, 'a')?.placement ?? assert.fail();
+  assert.deepEqual([replicas, founders.map(({ actor }) => actor), later], [[3, 4], [1, 2, 3], [4]]);
 });
 
 test('what a member that leaves has goes to others, and stays where it is while there are none', () => {
@@ -91,4 +140,30 @@ test('a node that takes the place of one whose data was lost takes over its repl
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'));
   apply(machine, takeIn(member(2, 'f'.repeat(32)), 7, member(2).instance));
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3]]);
+});
+
+test('a stream that is restored has its first replica where it is filled, and is there as a whole or goes', () => {
+  const restore = (name: string, actor: number): ClusterCommand =>
+    clusterCommand('stream', LEADER, {
+      name,
+      incarnation: 'b'.repeat(32),
+      replicas: 2,
+      away: [],
+      restoredBy: actorId(actor),
+    });
+  const end = (group: number, isWhole: boolean): ClusterCommand =>
+    clusterCommand('stream-restored', LEADER, { group: groupId(group), isWhole });
+  const machine = applied(foundedBy(1, 2, 3), create('a', 2), restore('b', 2), restore('c', 2));
+  const { placement, restoredBy } = streamNamed(machine.state, 'b') ?? {};
+  assert.deepEqual([placement?.replicas, placement?.leader, placement?.founders, restoredBy], [[2, 3], 2, [], 2]);
+  apply(machine, end(3, true));
+  apply(machine, end(4, false));
+  assert.deepEqual(
+    machine.state.streams.map(({ name, restoredBy: by }) => [name, by]),
+    [
+      ['default', undefined],
+      ['a', undefined],
+      ['b', undefined],
+    ],
+  );
 });

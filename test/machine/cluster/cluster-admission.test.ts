@@ -58,6 +58,18 @@ test('what was appended before takes effect before the next is decided', () => {
   assert.equal(admission.decide(leavingCommand(LEADER, member(2)), machine).kind, 'append');
 });
 
+test('a password replaces the one that was shown, or whichever there is', () => {
+  const ann = { name: 'ann', passwordHash: 'new', permissions: [], createdMs: 0 };
+  const machine = founded(clusterCommand('user', LEADER, ann));
+  const change = (name: string, replaces?: string): string =>
+    decided(clusterCommand('user-password', LEADER, { name, passwordHash: 'newer', replaces }), machine);
+  assert.deepEqual(
+    [change('ann'), change('Ann', 'new'), change('ann', 'old')],
+    ['append', 'append', 'UNAUTHENTICATED'],
+  );
+  assert.deepEqual([change('bob'), change('bob', 'old')], ['NOT_FOUND', 'UNAUTHENTICATED']);
+});
+
 test('a stream gets a name that is free in any letter case, and only as many as there may be', () => {
   const stream = (name: string): ClusterCommand =>
     clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas: 3, away: [] });
@@ -71,6 +83,22 @@ test('a stream gets a name that is free in any letter case, and only as many as 
   }));
   const full = applied(clusterCommand('cluster', LEADER, { clusterId: 'c'.repeat(32), members: [member(1)], streams }));
   assert.equal(decided(stream('one-more'), full), 'LIMIT_REACHED');
+});
+
+test('only a stream that is being restored can be finished, or given up', () => {
+  const end = (group: number, isWhole: boolean): ClusterCommand =>
+    clusterCommand('stream-restored', LEADER, { group: groupId(group), isWhole });
+  const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: [] };
+  const machine = founded(
+    clusterCommand('stream', LEADER, { ...stream, name: 'a' }),
+    clusterCommand('stream', LEADER, { ...stream, name: 'b', restoredBy: LEADER }),
+  );
+  const [a, b] = machine.state.streams.slice(-2).map(({ group }) => group);
+  assert.ok(a !== undefined && b !== undefined);
+  for (const isWhole of [true, false]) {
+    assert.equal(decided(end(a, isWhole), machine), 'NOT_FOUND');
+    assert.equal(decided(end(b, isWhole), machine), 'append');
+  }
 });
 
 test('a stream that is there can be deleted, but for the one that belongs to the cluster', () => {

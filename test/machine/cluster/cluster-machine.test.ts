@@ -27,6 +27,8 @@ test('a cluster is founded once, whichever of its first leaders says so, and ano
     members: [member(3)],
     vouchers: [],
     streams: [],
+    apiKeys: [],
+    users: [],
     nextGroup: 2,
   });
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { actorId, counter, type LogIndex, logIndex, term } from '../../../src/base/index.js';
+import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
 import { compileConditions, type LastEvent } from '../../../src/event/index.js';
 import { appendCommand, ConsumerGroups, RecentEvents, StreamAdmission } from '../../../src/machine/stream/index.js';
 import { ProducerTable } from '../../../src/machine/stream/producers.js';
@@ -82,7 +82,7 @@ test('an append goes in exactly where no event breaks a condition, and none is r
         const seen = new RecentEvents();
         for (const { events, index, first } of log.slice(0, lookedAt))
           seen.add(lastOf(events), { index, baseCounter: counter(first), actor: ACTOR });
-        const guard = { conditions, through: logIndex(lookedAt), brokenBy: seen.breaking(conditions) };
+        const guard = { conditions, through: logIndex(lookedAt), brokenBy: finish(seen.breaking(conditions)) };
         const command = appendCommand(ACTOR, {
           body: { ...BODY, count: step.events.length },
           lastEvents: lastOf(step.events),
@@ -165,4 +165,28 @@ test('behind a batch of which nothing is known it is looked again, once that has
   assert.deepEqual(decide(6, 6), { kind: 'wait', index: 9 });
   assert.equal(decide(6, 9), 'NOT_READY');
   assert.deepEqual(decide(9, 9), { kind: 'append' });
+});
+
+test('patterns that take long are held against many names beside others, not where a batch has its turn', () => {
+  const admission = new StreamAdmission(term(1));
+  const names = Array.from({ length: 2000 }, (_, at) => `/${'a'.repeat(900)}${at}`);
+  const lastEvents = names.map((namespace, position) => ({ namespace, type: '', position }));
+  admission.applied(logIndex(1));
+  const batch = appendCommand(ACTOR, { body: { ...BODY, count: names.length }, lastEvents });
+  admission.appended(batch, { index: logIndex(2), firstCounter: counter(1) });
+  const conditions = compileConditions([{ globs: [`/*${'a'.repeat(500)}b`] }]);
+  const decide = (through: number, appliedIndex: number): unknown => {
+    const guard = { conditions, through: logIndex(through) };
+    const machine = {
+      producers: new ProducerTable(),
+      groups: new ConsumerGroups(),
+      validation: undefined,
+      appliedIndex: logIndex(appliedIndex),
+    };
+    const decision = admission.decide(appendCommand(ACTOR, { body: { ...BODY, count: 1 }, guard }), machine);
+    return decision.kind === 'refuse' ? decision.error.code : decision;
+  };
+  assert.deepEqual(decide(1, 1), { kind: 'wait', index: 2 });
+  assert.equal(decide(1, 2), 'NOT_READY');
+  assert.deepEqual(decide(2, 2), { kind: 'append' });
 });

@@ -1,19 +1,30 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { actorId, asciiBytes, type Counter, counter, FlotillaError, logIndex, term } from '../../../src/base/index.js';
+import {
+  actorId,
+  asciiBytes,
+  type Counter,
+  counter,
+  FlotillaError,
+  LIMITS,
+  logIndex,
+  term,
+} from '../../../src/base/index.js';
 import type { CommittedRecord } from '../../../src/machine/index.js';
 import {
   channelCommand,
   checkSettingsChanges,
   decodeLogBegin,
   decodeSettings,
+  groupCommand,
   logBeginCommand,
   NO_BOUND,
   type SettingsChanges,
   StreamMachine,
   settingsCommand,
 } from '../../../src/machine/stream/index.js';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/consumer-group.js';
 
 type Step = Pick<CommittedRecord, 'kind' | 'eventCount' | 'payload'>;
 
@@ -38,6 +49,15 @@ const channel = (name: string, isMade: boolean): Step => ({
   payload: channelCommand(LEADER, isMade ? { action: 'create', name, filter: FILTER } : { action: 'delete', name })
     .payload,
 });
+
+const webhook = (name: string, action: 'create' | 'set' | 'delete'): Step => {
+  const changes = {
+    create: { action: 'create', name, settings: GROUP_SETTINGS, position: 0, webhook: WEBHOOK },
+    set: { action: 'set', name, webhook: { pausedFor: 'a while' } },
+    delete: { action: 'delete', name },
+  } as const;
+  return { kind: 'group', eventCount: 0, payload: groupCommand(LEADER, changes[action]).payload };
+};
 
 /** The next record of a log, as its machine wants it. */
 function next(machine: StreamMachine, step: Step, timeMs = machine.timeMs): CommittedRecord {
@@ -113,6 +133,9 @@ test('an encoded state goes on where it was taken, whatever the records', () => 
       .map(([given, onlyFirst]) => settings(JSON.parse(JSON.stringify(given)), onlyFirst)),
     fc.tuple(fc.nat(30), fc.nat(15)).map(([first, index]) => logBegin(first, index)),
     fc.tuple(fc.constantFrom('a', 'A', 'b'), fc.boolean()).map(([name, isMade]) => channel(name, isMade)),
+    fc
+      .tuple(fc.constantFrom('a', 'A', 'b'), fc.constantFrom('create', 'set', 'delete'))
+      .map(([name, action]) => webhook(name, action)),
   );
   fc.assert(
     fc.property(fc.array(step), fc.nat(20), (steps, taken) => {
@@ -125,6 +148,31 @@ test('an encoded state goes on where it was taken, whatever the records', () => 
       assert.deepEqual(resumed.encode(), whole.encode());
     }),
   );
+});
+
+test('a state has the last attempts of each webhook, and why it is paused', () => {
+  const machine = machineAfter(webhook('b', 'create'), webhook('a', 'create'), events(1));
+  const attempt = { id: '1.1', attempt: 1, atMs: 5, tookMs: 1, status: 500, error: '', answer: 'é\n' };
+  const progress = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };
+  const report = (group: string, generation: number, status: number, pausedFor?: string) =>
+    machine.groups.progress({
+      ...progress,
+      group,
+      generation,
+      failed: [[1, 1, 0]],
+      reports: [{ attempt: { ...attempt, status }, pausedFor }],
+    });
+  for (let status = 1; status <= LIMITS.webhookAttempts + 5; status++) report('a', 2, status);
+  report('b', 1, 410, 'gone');
+  const decoded = StreamMachine.decode(machine.encode());
+  assert.deepEqual(decoded, machine);
+  const [a, b] = decoded.groups.webhooks();
+  assert.deepEqual([a?.attempts?.length, a?.attempts?.[0]?.status], [LIMITS.webhookAttempts, 6]);
+  assert.deepEqual([a?.webhook.pausedFor, b?.webhook.pausedFor, b?.failed.length], ['', 'gone', 1]);
+  // Whoever lets it go on gives the event that it stands at all its attempts again.
+  decoded.groups.change({ action: 'set', name: 'B', webhook: { pausedFor: '' } }, counter(2));
+  assert.deepEqual(decoded.groups.get('b')?.failed, []);
+  assert.equal(decoded.groups.get('b')?.webhook?.url, WEBHOOK.url);
 });
 
 test('decode refuses what a newer version wrote', () => {

@@ -65,6 +65,20 @@ test('globs that are none, are the system’s or come twice are refused with the
     assert.throws(() => checkValidationChanges(changes, 'schemas'), { code: 'INVALID_ARGUMENT', message });
 });
 
+test('what a stream begins with has no effect once it has settings', () => {
+  const machine = StreamMachine.initial();
+  const apply = (validation: ValidationChanges, onlyFirst: boolean): void => {
+    const { payload } = settingsCommand(LEADER, { changes: {}, validation, onlyFirst });
+    const place = { index: logIndex(machine.appliedIndex + 1), term: term(1), firstCounter: counter(1), timeMs: 0 };
+    machine.apply({ kind: 'settings', eventCount: 0, payload, ...place });
+  };
+  apply({ writer: 'import' }, true);
+  assert.deepEqual(machine.validation, { schemas: [], deadLetters: false, writer: 'import' });
+  apply({ writer: '' }, false);
+  apply({ writer: 'import' }, true);
+  assert.equal(machine.validation, undefined);
+});
+
 /** A leader with some settings, and whatever it appends and applies further. */
 class Leader {
   readonly admission = new StreamAdmission(term(1));

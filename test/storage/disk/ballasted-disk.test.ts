@@ -57,6 +57,33 @@ test('opening a database on a full disk takes as much of the ballast as its writ
   await opened.close();
 });
 
+test('databases with large write-ahead logs are opened one after another: a whole log is in memory', async (t) => {
+  const { ballast, path } = await newDisk(t);
+  const opening = new Set<string>();
+  const seen: string[][] = [];
+  const disk = ballastedDisk(
+    {
+      ...nodeDisk,
+      openDatabase: async (of, options) => {
+        seen.push([...opening.add(of)].map((each) => each.slice(path.length)));
+        const database = await nodeDisk.openDatabase(of, options);
+        opening.delete(of);
+        return database;
+      },
+    },
+    ballast,
+  );
+  const sizes = { '-large-1': 3 * MiB, '-large-2': 3 * MiB, '-small': 1000 };
+  for (const [name, bytes] of Object.entries(sizes)) {
+    const database = await disk.createDatabase(path + name, OPTIONS);
+    await database.write(entries(1, bytes), 1, 0);
+    await database.close();
+  }
+  await Promise.all(Object.keys(sizes).map(async (name) => (await disk.openDatabase(path + name, OPTIONS)).close()));
+  assert.equal(seen.length, 3);
+  for (const names of seen) assert.ok(names.filter((name) => name.startsWith('-large')).length <= 1, names.join());
+});
+
 test('what is written where there was next to no space at the last look is given space', async (t) => {
   const { ballast, space, disk, path } = await newDisk(t);
   const database = await disk.createDatabase(path, OPTIONS);

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { actorId, logIndex, term } from '../../../src/base/index.js';
+import { actorId, logIndex, seededRandom, term } from '../../../src/base/index.js';
+import { SimulatedDisk } from '../../../src/sim/disk.js';
+import { EventQueue } from '../../../src/sim/time.js';
 import { TwoSlotFile } from '../../../src/storage/disk/two-slot-file.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { HardStateFile, type StoredHardState } from '../../../src/storage/log/hard-state-file.js';
@@ -54,6 +56,25 @@ test('a torn write of the older slot leaves the one before', async (t) => {
   await again.close();
   assert.match(textAt(await readFile(path), newest), /six/);
   assert.equal(await contentOf(path), 'six');
+});
+
+test('no power cut takes back what a start has found', async () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const disk = new SimulatedDisk(new EventQueue(), seededRandom(seed));
+    const start = (): void => disk.attach((_, run) => queueMicrotask(run));
+    start();
+    await TwoSlotFile.create(disk, '/slots', 'zero');
+    await disk.syncDirectory('/');
+    const file = await TwoSlotFile.open<string>(disk, '/slots');
+    file.note('one');
+    disk.crash(false);
+    start();
+    const found = await TwoSlotFile.open<string>(disk, '/slots');
+    assert.equal(found.current, 'one');
+    disk.crash(true);
+    start();
+    assert.equal((await TwoSlotFile.open<string>(disk, '/slots')).current, 'one', `seed ${seed}`);
+  }
 });
 
 test('every flipped bit of a slot is noticed', async (t) => {

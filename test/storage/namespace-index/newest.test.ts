@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
-import { type LogIndex, logIndex } from '../../../src/base/index.js';
+import { finish, type LogIndex, logIndex } from '../../../src/base/index.js';
 import { compileNamespaces } from '../../../src/event/index.js';
 import { NameFilter, NameFilterWriter } from '../../../src/storage/namespace-index/name-filter.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { until } from '../../support/until.js';
 import { append, GROUP, newNode, type OpenNode, scratchDirectory } from '../fixture.js';
-import { anyRecords, eventsIn, reseal } from './fixture.js';
+import { anyRecords, eventsIn, reseal, sealAll } from './fixture.js';
 
 const SEGMENT_BYTES = 8 * 1024;
 
@@ -63,11 +63,36 @@ test('the newest event of some namespaces is the one that reading every record f
   );
 });
 
+test('without an index the names of a batch are held against a pattern in as many turns as that takes', async (t) => {
+  const events = Array.from({ length: 500 }, (_, n) => ({ namespace: `/n/${n}`, data: new Uint8Array(0) }));
+  const node = await filled(t, sealAll([[{ events }]]));
+  let turns = 0;
+  const next = async (): Promise<void> => void turns++;
+  const wanted = compileNamespaces({ globs: ['/n/7'] });
+  const newest = await node.storage.group(GROUP).newest(wanted, 0, END, { isDue: true, next });
+  assert.equal(newest?.id.counter, 8);
+  assert.ok(turns >= events.length, `${turns} turns`);
+  await node.close();
+});
+
+test('of a deep name a filter holds the first paths, and finds it by them', () => {
+  const deep = (first: string): string => `/${first}${'/a'.repeat(500)}`;
+  const names = Array.from({ length: 1000 }, (_, n) => deep(String(n))).sort();
+  const writer = new NameFilterWriter();
+  for (const name of names) writer.add(Buffer.from(name));
+  const bytes = finish(writer.encode());
+  const filter = NameFilter.decode(bytes);
+  assert.ok(bytes.byteLength < 40 * names.length, `${bytes.byteLength} bytes`);
+  for (const glob of [deep('7'), `${deep('7').slice(0, -20)}*`, '/7/a/**', `${deep('7')}**`.replace('a**', '**')])
+    assert.ok(filter.mayHold(compileNamespaces({ globs: [glob] })), glob);
+  assert.ok(!filter.mayHold(compileNamespaces({ globs: [`${deep('x')}/**`] })));
+});
+
 test('a filter holds every name and the paths above it, and few others', () => {
   const names = Array.from({ length: 5000 }, (_, n) => `/shop/${n % 50}/order-${n}`).sort();
   const writer = new NameFilterWriter();
   for (const name of names) writer.add(Buffer.from(name));
-  const bytes = writer.encode();
+  const bytes = finish(writer.encode());
   const filter = NameFilter.decode(bytes);
   const mayHold = (glob: string): boolean => filter.mayHold(compileNamespaces({ globs: [glob] }));
   for (const name of names) assert.ok(mayHold(name), name);

@@ -38,6 +38,28 @@ export interface RecordList {
   records: Uint8Array[];
 }
 
+export interface RestoreLogRequest {
+  content:
+    | { $case: "start"; value: RestoreStart }
+    | { $case: "checkpoint"; value: Uint8Array }
+    | { $case: "records"; value: RecordList }
+    | { $case: "end"; value: RestoreEnd }
+    | undefined;
+}
+
+export interface RestoreEnd {
+}
+
+export interface RestoreStart {
+  stream: string;
+  replicas: number;
+  checkpointBytes: number;
+}
+
+export interface RestoreLogResponse {
+  incarnation: string;
+}
+
 function createBaseReadLogRequest(): ReadLogRequest {
   return { stream: "", after: undefined, incarnation: "" };
 }
@@ -380,6 +402,236 @@ export const RecordList: MessageFns<RecordList> = {
   },
 };
 
+function createBaseRestoreLogRequest(): RestoreLogRequest {
+  return { content: undefined };
+}
+
+export const RestoreLogRequest: MessageFns<RestoreLogRequest> = {
+  encode(message: RestoreLogRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.content?.$case) {
+      case "start":
+        RestoreStart.encode(message.content.value, writer.uint32(10).fork()).join();
+        break;
+      case "checkpoint":
+        writer.uint32(18).bytes(message.content.value);
+        break;
+      case "records":
+        RecordList.encode(message.content.value, writer.uint32(26).fork()).join();
+        break;
+      case "end":
+        RestoreEnd.encode(message.content.value, writer.uint32(34).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreLogRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreLogRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.content = { $case: "start", value: RestoreStart.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.content = { $case: "checkpoint", value: reader.bytes() };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.content = { $case: "records", value: RecordList.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.content = { $case: "end", value: RestoreEnd.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreEnd(): RestoreEnd {
+  return {};
+}
+
+export const RestoreEnd: MessageFns<RestoreEnd> = {
+  encode(_: RestoreEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreEnd {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreEnd();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreStart(): RestoreStart {
+  return { stream: "", replicas: 0, checkpointBytes: 0 };
+}
+
+export const RestoreStart: MessageFns<RestoreStart> = {
+  encode(message: RestoreStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(16).uint32(message.replicas);
+    }
+    if (message.checkpointBytes !== 0) {
+      writer.uint32(24).uint64(message.checkpointBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreStart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreStart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.replicas = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.checkpointBytes = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreLogResponse(): RestoreLogResponse {
+  return { incarnation: "" };
+}
+
+export const RestoreLogResponse: MessageFns<RestoreLogResponse> = {
+  encode(message: RestoreLogResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.incarnation !== "") {
+      writer.uint32(10).string(message.incarnation);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreLogResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreLogResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.incarnation = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 export type BackupServiceDefinition = typeof BackupServiceDefinition;
 export const BackupServiceDefinition = {
   name: "BackupService",
@@ -390,6 +642,14 @@ export const BackupServiceDefinition = {
       requestType: ReadLogRequest as typeof ReadLogRequest,
       requestStream: false,
       responseType: ReadLogResponse as typeof ReadLogResponse,
+      responseStream: true,
+      options: {},
+    },
+    restoreLog: {
+      name: "RestoreLog",
+      requestType: RestoreLogRequest as typeof RestoreLogRequest,
+      requestStream: true,
+      responseType: RestoreLogResponse as typeof RestoreLogResponse,
       responseStream: true,
       options: {},
     },

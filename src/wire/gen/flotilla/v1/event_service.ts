@@ -22,6 +22,16 @@ export interface AppendRequest {
   conditions: AppendCondition[];
 }
 
+export interface PublishRequest {
+  stream: string;
+  events: NewEvent[];
+  packed: PackedBody | undefined;
+}
+
+export interface PublishResponse {
+  nodes: number;
+}
+
 export interface OpenProducerRequest {
   stream: string;
   name: string;
@@ -59,6 +69,7 @@ export interface Failure {
   code: string;
   message: string;
   leader: string;
+  retryAfterMs: number;
 }
 
 export interface LeaderNotice {
@@ -86,6 +97,7 @@ export interface ReadRequest {
   fromNow: boolean;
   filter: Filter | undefined;
   channel: string;
+  nonDurable: boolean;
 }
 
 export interface Filter {
@@ -113,6 +125,7 @@ export interface ReadResponse {
     | { $case: "batches"; value: BatchList }
     | { $case: "caughtUp"; value: CaughtUp }
     | { $case: "gathered"; value: GatheredList }
+    | { $case: "nonDurable"; value: NonDurableList }
     | undefined;
 }
 
@@ -131,6 +144,11 @@ export interface EventList {
 
 export interface GatheredList {
   gathered: Uint8Array[];
+}
+
+export interface NonDurableList {
+  events: Event[];
+  dropped: number;
 }
 
 export interface BatchList {
@@ -212,6 +230,120 @@ export const AppendRequest: MessageFns<AppendRequest> = {
             }
 
             message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePublishRequest(): PublishRequest {
+  return { stream: "", events: [], packed: undefined };
+}
+
+export const PublishRequest: MessageFns<PublishRequest> = {
+  encode(message: PublishRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    for (const v of message.events) {
+      NewEvent.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.packed !== undefined) {
+      PackedBody.encode(message.packed, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PublishRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePublishRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.events.push(NewEvent.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.packed = PackedBody.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePublishResponse(): PublishResponse {
+  return { nodes: 0 };
+}
+
+export const PublishResponse: MessageFns<PublishResponse> = {
+  encode(message: PublishResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodes !== 0) {
+      writer.uint32(8).uint32(message.nodes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PublishResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePublishResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.nodes = reader.uint32();
             continue;
           }
         }
@@ -592,7 +724,7 @@ export const ProduceResponse: MessageFns<ProduceResponse> = {
 };
 
 function createBaseFailure(): Failure {
-  return { code: "", message: "", leader: "" };
+  return { code: "", message: "", leader: "", retryAfterMs: 0 };
 }
 
 export const Failure: MessageFns<Failure> = {
@@ -605,6 +737,9 @@ export const Failure: MessageFns<Failure> = {
     }
     if (message.leader !== "") {
       writer.uint32(26).string(message.leader);
+    }
+    if (message.retryAfterMs !== 0) {
+      writer.uint32(32).uint32(message.retryAfterMs);
     }
     return writer;
   },
@@ -644,6 +779,14 @@ export const Failure: MessageFns<Failure> = {
             }
 
             message.leader = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.retryAfterMs = reader.uint32();
             continue;
           }
         }
@@ -747,6 +890,7 @@ function createBaseReadRequest(): ReadRequest {
     fromNow: false,
     filter: undefined,
     channel: "",
+    nonDurable: false,
   };
 }
 
@@ -805,6 +949,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.channel !== "") {
       writer.uint32(146).string(message.channel);
+    }
+    if (message.nonDurable !== false) {
+      writer.uint32(152).bool(message.nonDurable);
     }
     return writer;
   },
@@ -964,6 +1111,14 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.channel = reader.string();
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.nonDurable = reader.bool();
             continue;
           }
         }
@@ -1205,6 +1360,9 @@ export const ReadResponse: MessageFns<ReadResponse> = {
       case "gathered":
         GatheredList.encode(message.content.value, writer.uint32(42).fork()).join();
         break;
+      case "nonDurable":
+        NonDurableList.encode(message.content.value, writer.uint32(50).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1260,6 +1418,14 @@ export const ReadResponse: MessageFns<ReadResponse> = {
             }
 
             message.content = { $case: "gathered", value: GatheredList.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.content = { $case: "nonDurable", value: NonDurableList.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1470,6 +1636,63 @@ export const GatheredList: MessageFns<GatheredList> = {
   },
 };
 
+function createBaseNonDurableList(): NonDurableList {
+  return { events: [], dropped: 0 };
+}
+
+export const NonDurableList: MessageFns<NonDurableList> = {
+  encode(message: NonDurableList, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.events) {
+      Event.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.dropped !== 0) {
+      writer.uint32(16).uint64(message.dropped);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NonDurableList {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNonDurableList();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.events.push(Event.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.dropped = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseBatchList(): BatchList {
   return { batches: [] };
 }
@@ -1526,6 +1749,14 @@ export const EventServiceDefinition = {
       requestType: AppendRequest as typeof AppendRequest,
       requestStream: false,
       responseType: AppendResponse as typeof AppendResponse,
+      responseStream: false,
+      options: {},
+    },
+    publish: {
+      name: "Publish",
+      requestType: PublishRequest as typeof PublishRequest,
+      requestStream: false,
+      responseType: PublishResponse as typeof PublishResponse,
       responseStream: false,
       options: {},
     },

@@ -154,26 +154,26 @@ export interface DropParkedResponse {
 }
 
 export interface ConsumeRequest {
-  request: { $case: "join"; value: JoinGroup } | { $case: "credit"; value: number } | {
-    $case: "settlement";
-    value: Settlement;
-  } | undefined;
+  request: { $case: "join"; value: JoinGroup } | { $case: "settlement"; value: Settlement } | undefined;
+  credit: number;
 }
 
 export interface JoinGroup {
   stream: string;
   group: string;
   leaderOnly: boolean;
+  packed: boolean;
 }
 
 export interface Settlement {
-  requestId: number;
+  requestId: string;
   answers: Answer[];
   append: AppendRequest | undefined;
 }
 
 export interface Answer {
   deliveryId: number;
+  more: number;
   outcome: { $case: "done"; value: boolean } | { $case: "retry"; value: Retry } | { $case: "park"; value: string } | {
     $case: "extend";
     value: boolean;
@@ -185,10 +185,17 @@ export interface Retry {
 }
 
 export interface ConsumeResponse {
-  response: { $case: "joined"; value: Group } | { $case: "deliveries"; value: DeliveryList } | {
-    $case: "settled";
-    value: Settled;
-  } | undefined;
+  response:
+    | { $case: "joined"; value: Group }
+    | { $case: "deliveries"; value: DeliveryList }
+    | { $case: "settled"; value: Settled }
+    | { $case: "packed"; value: PackedDeliveries }
+    | undefined;
+}
+
+export interface PackedDeliveries {
+  firstDeliveryId: number;
+  gathered: Uint8Array;
 }
 
 export interface DeliveryList {
@@ -202,7 +209,7 @@ export interface Delivery {
 }
 
 export interface Settled {
-  requestId: number;
+  requestId: string;
   outcome: { $case: "receipt"; value: Receipt } | { $case: "failure"; value: Failure } | undefined;
 }
 
@@ -1760,7 +1767,7 @@ export const DropParkedResponse: MessageFns<DropParkedResponse> = {
 };
 
 function createBaseConsumeRequest(): ConsumeRequest {
-  return { request: undefined };
+  return { request: undefined, credit: 0 };
 }
 
 export const ConsumeRequest: MessageFns<ConsumeRequest> = {
@@ -1769,12 +1776,12 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
       case "join":
         JoinGroup.encode(message.request.value, writer.uint32(10).fork()).join();
         break;
-      case "credit":
-        writer.uint32(16).uint32(message.request.value);
-        break;
       case "settlement":
-        Settlement.encode(message.request.value, writer.uint32(26).fork()).join();
+        Settlement.encode(message.request.value, writer.uint32(18).fork()).join();
         break;
+    }
+    if (message.credit !== 0) {
+      writer.uint32(24).uint32(message.credit);
     }
     return writer;
   },
@@ -1801,19 +1808,19 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
             continue;
           }
           case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.request = { $case: "credit", value: reader.uint32() };
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
+            if (tag !== 18) {
               break;
             }
 
             message.request = { $case: "settlement", value: Settlement.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.credit = reader.uint32();
             continue;
           }
         }
@@ -1830,7 +1837,7 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
 };
 
 function createBaseJoinGroup(): JoinGroup {
-  return { stream: "", group: "", leaderOnly: false };
+  return { stream: "", group: "", leaderOnly: false, packed: false };
 }
 
 export const JoinGroup: MessageFns<JoinGroup> = {
@@ -1843,6 +1850,9 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.leaderOnly !== false) {
       writer.uint32(24).bool(message.leaderOnly);
+    }
+    if (message.packed !== false) {
+      writer.uint32(32).bool(message.packed);
     }
     return writer;
   },
@@ -1884,6 +1894,14 @@ export const JoinGroup: MessageFns<JoinGroup> = {
             message.leaderOnly = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.packed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1898,12 +1916,12 @@ export const JoinGroup: MessageFns<JoinGroup> = {
 };
 
 function createBaseSettlement(): Settlement {
-  return { requestId: 0, answers: [], append: undefined };
+  return { requestId: "0", answers: [], append: undefined };
 }
 
 export const Settlement: MessageFns<Settlement> = {
   encode(message: Settlement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.requestId !== 0) {
+    if (message.requestId !== "0") {
       writer.uint32(8).uint64(message.requestId);
     }
     for (const v of message.answers) {
@@ -1933,7 +1951,7 @@ export const Settlement: MessageFns<Settlement> = {
               break;
             }
 
-            message.requestId = longToNumber(reader.uint64());
+            message.requestId = reader.uint64().toString();
             continue;
           }
           case 2: {
@@ -1966,13 +1984,16 @@ export const Settlement: MessageFns<Settlement> = {
 };
 
 function createBaseAnswer(): Answer {
-  return { deliveryId: 0, outcome: undefined };
+  return { deliveryId: 0, more: 0, outcome: undefined };
 }
 
 export const Answer: MessageFns<Answer> = {
   encode(message: Answer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.deliveryId !== 0) {
       writer.uint32(8).uint64(message.deliveryId);
+    }
+    if (message.more !== 0) {
+      writer.uint32(48).uint32(message.more);
     }
     switch (message.outcome?.$case) {
       case "done":
@@ -2010,6 +2031,14 @@ export const Answer: MessageFns<Answer> = {
             }
 
             message.deliveryId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.more = reader.uint32();
             continue;
           }
           case 2: {
@@ -2119,6 +2148,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
       case "settled":
         Settled.encode(message.response.value, writer.uint32(26).fork()).join();
         break;
+      case "packed":
+        PackedDeliveries.encode(message.response.value, writer.uint32(34).fork()).join();
+        break;
     }
     return writer;
   },
@@ -2158,6 +2190,71 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.response = { $case: "settled", value: Settled.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.response = { $case: "packed", value: PackedDeliveries.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePackedDeliveries(): PackedDeliveries {
+  return { firstDeliveryId: 0, gathered: new Uint8Array(0) };
+}
+
+export const PackedDeliveries: MessageFns<PackedDeliveries> = {
+  encode(message: PackedDeliveries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.firstDeliveryId !== 0) {
+      writer.uint32(8).uint64(message.firstDeliveryId);
+    }
+    if (message.gathered.length !== 0) {
+      writer.uint32(18).bytes(message.gathered);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PackedDeliveries {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePackedDeliveries();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.firstDeliveryId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.gathered = reader.bytes();
             continue;
           }
         }
@@ -2288,12 +2385,12 @@ export const Delivery: MessageFns<Delivery> = {
 };
 
 function createBaseSettled(): Settled {
-  return { requestId: 0, outcome: undefined };
+  return { requestId: "0", outcome: undefined };
 }
 
 export const Settled: MessageFns<Settled> = {
   encode(message: Settled, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.requestId !== 0) {
+    if (message.requestId !== "0") {
       writer.uint32(8).uint64(message.requestId);
     }
     switch (message.outcome?.$case) {
@@ -2325,7 +2422,7 @@ export const Settled: MessageFns<Settled> = {
               break;
             }
 
-            message.requestId = longToNumber(reader.uint64());
+            message.requestId = reader.uint64().toString();
             continue;
           }
           case 2: {

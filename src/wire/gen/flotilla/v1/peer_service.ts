@@ -6,8 +6,8 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { Permission } from "./access_service.js";
 import { AppendCondition, PackedBody, ProducerStamp } from "./event.js";
-import { ConsumeRequest, ConsumeResponse } from "./group_service.js";
 
 export enum DiskPressure {
   UNSPECIFIED = 0,
@@ -192,20 +192,18 @@ export interface ForwardResponse_Failure {
 export interface RelayRequest {
   proof: Proof | undefined;
   call: RelayedCall | undefined;
-  member: ConsumeRequest | undefined;
+  said: Uint8Array;
 }
 
 export interface RelayedCall {
   name: string;
   principal: string;
-  permissions: string[];
-  request: string;
+  permissions: Permission[];
+  request: Uint8Array;
 }
 
 export interface RelayResponse {
-  answer: string;
-  appliedIndex: number;
-  member: ConsumeResponse | undefined;
+  said: Uint8Array;
 }
 
 export interface Snapshot {
@@ -2175,7 +2173,7 @@ export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
 };
 
 function createBaseRelayRequest(): RelayRequest {
-  return { proof: undefined, call: undefined, member: undefined };
+  return { proof: undefined, call: undefined, said: new Uint8Array(0) };
 }
 
 export const RelayRequest: MessageFns<RelayRequest> = {
@@ -2186,8 +2184,8 @@ export const RelayRequest: MessageFns<RelayRequest> = {
     if (message.call !== undefined) {
       RelayedCall.encode(message.call, writer.uint32(18).fork()).join();
     }
-    if (message.member !== undefined) {
-      ConsumeRequest.encode(message.member, writer.uint32(26).fork()).join();
+    if (message.said.length !== 0) {
+      writer.uint32(26).bytes(message.said);
     }
     return writer;
   },
@@ -2226,7 +2224,7 @@ export const RelayRequest: MessageFns<RelayRequest> = {
               break;
             }
 
-            message.member = ConsumeRequest.decode(reader, reader.uint32());
+            message.said = reader.bytes();
             continue;
           }
         }
@@ -2243,7 +2241,7 @@ export const RelayRequest: MessageFns<RelayRequest> = {
 };
 
 function createBaseRelayedCall(): RelayedCall {
-  return { name: "", principal: "", permissions: [], request: "" };
+  return { name: "", principal: "", permissions: [], request: new Uint8Array(0) };
 }
 
 export const RelayedCall: MessageFns<RelayedCall> = {
@@ -2255,10 +2253,10 @@ export const RelayedCall: MessageFns<RelayedCall> = {
       writer.uint32(18).string(message.principal);
     }
     for (const v of message.permissions) {
-      writer.uint32(26).string(v!);
+      Permission.encode(v!, writer.uint32(26).fork()).join();
     }
-    if (message.request !== "") {
-      writer.uint32(34).string(message.request);
+    if (message.request.length !== 0) {
+      writer.uint32(34).bytes(message.request);
     }
     return writer;
   },
@@ -2297,7 +2295,7 @@ export const RelayedCall: MessageFns<RelayedCall> = {
               break;
             }
 
-            message.permissions.push(reader.string());
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -2305,7 +2303,7 @@ export const RelayedCall: MessageFns<RelayedCall> = {
               break;
             }
 
-            message.request = reader.string();
+            message.request = reader.bytes();
             continue;
           }
         }
@@ -2322,19 +2320,13 @@ export const RelayedCall: MessageFns<RelayedCall> = {
 };
 
 function createBaseRelayResponse(): RelayResponse {
-  return { answer: "", appliedIndex: 0, member: undefined };
+  return { said: new Uint8Array(0) };
 }
 
 export const RelayResponse: MessageFns<RelayResponse> = {
   encode(message: RelayResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.answer !== "") {
-      writer.uint32(10).string(message.answer);
-    }
-    if (message.appliedIndex !== 0) {
-      writer.uint32(16).uint64(message.appliedIndex);
-    }
-    if (message.member !== undefined) {
-      ConsumeResponse.encode(message.member, writer.uint32(26).fork()).join();
+    if (message.said.length !== 0) {
+      writer.uint32(10).bytes(message.said);
     }
     return writer;
   },
@@ -2357,23 +2349,7 @@ export const RelayResponse: MessageFns<RelayResponse> = {
               break;
             }
 
-            message.answer = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.appliedIndex = longToNumber(reader.uint64());
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.member = ConsumeResponse.decode(reader, reader.uint32());
+            message.said = reader.bytes();
             continue;
           }
         }

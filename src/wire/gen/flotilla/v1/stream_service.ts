@@ -19,6 +19,11 @@ export interface StreamSettings {
   maxAgeMs: number;
   schemas: EventSchema[];
   violationPolicy: ViolationPolicy;
+  writer: StreamWriter | undefined;
+}
+
+export interface StreamWriter {
+  producer: string;
 }
 
 export interface EventSchema {
@@ -87,7 +92,7 @@ export interface SetStreamResponse {
 }
 
 function createBaseStreamSettings(): StreamSettings {
-  return { maxEvents: 0, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0 };
+  return { maxEvents: 0, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined };
 }
 
 export const StreamSettings: MessageFns<StreamSettings> = {
@@ -106,6 +111,9 @@ export const StreamSettings: MessageFns<StreamSettings> = {
     }
     if (message.violationPolicy !== 0) {
       writer.uint32(40).int32(message.violationPolicy);
+    }
+    if (message.writer !== undefined) {
+      StreamWriter.encode(message.writer, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -161,6 +169,60 @@ export const StreamSettings: MessageFns<StreamSettings> = {
             }
 
             message.violationPolicy = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.writer = StreamWriter.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStreamWriter(): StreamWriter {
+  return { producer: "" };
+}
+
+export const StreamWriter: MessageFns<StreamWriter> = {
+  encode(message: StreamWriter, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.producer !== "") {
+      writer.uint32(10).string(message.producer);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamWriter {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamWriter();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.producer = reader.string();
             continue;
           }
         }

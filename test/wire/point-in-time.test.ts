@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parsePointInTime } from '../../cli/point-in-time.js';
+import { parsePointInTime } from '../../src/wire/index.js';
 
 const NOW_MS = Date.UTC(2026, 2, 1, 12);
 

@@ -1,5 +1,5 @@
-import { DURATION_UNITS, parseQuantity } from '../src/base/index.js';
-import { timeProblem } from '../src/wire/index.js';
+import { DURATION_UNITS, parseQuantity } from '../base/index.js';
+import { timeProblem } from './times.js';
 
 const DATE_AND_TIME =
   /^\d{4}-\d{2}-\d{2}(?:[Tt ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?(?<zone>[Zz]|[+-]\d{2}:?\d{2})?)?$/;

@@ -1,0 +1,92 @@
+/** How a server's process tunes V8's heap. A program that embeds a node decides that for itself. */
+import { PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+
+/**
+ * V8's young generation is two halves, of up to 16 MiB each by default. It lets buffers pile up in proportion, outside
+ * of its heap: what a node holds of batches dies within milliseconds, so that larger halves only cost memory.
+ */
+const HALF_BYTES = 4 * 1024 * 1024;
+
+/**
+ * V8 lets what survives grow to four times as much before it collects that. Here it may double, and in a heap of
+ * this size grow by a third: callers can make much that dies late, such as calls that they give up.
+ */
+const HEAP_BYTES = 100 * 1024 * 1024;
+
+/** See {@link HEAP_BYTES}. */
+export function keepHeapBounded(): void {
+  setAfterCollections(() =>
+    getHeapStatistics().total_heap_size > HEAP_BYTES
+      ? '--optimize-for-size --heap-growing-percent=30'
+      : '--no-optimize-for-size --heap-growing-percent=100',
+  );
+}
+
+/** After each collection V8 reads again how far the heap may grow: so that flag is chosen anew then. */
+function setAfterCollections(choose: () => string): void {
+  let chosen: string | undefined;
+  const adjust = (): void => {
+    const flag = choose();
+    if (flag === chosen) return;
+    chosen = flag;
+    setFlagsFromString(flag);
+  };
+  new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
+  adjust();
+}
+
+/**
+ * Keeps V8's young generation small, as `node --max-semi-space-size=4` does. That flag is read before the first line of
+ * a program; how fast the halves grow is read whenever they do, which V8 decides after a collection. Does nothing where
+ * the process was started with a size.
+ */
+export function keepYoungGenerationSmall(): void {
+  if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
+  setAfterCollections(() => {
+    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+    const mayGrow = young === undefined || young.space_size < 2 * HALF_BYTES;
+    return `--semi-space-growth-factor=${mayGrow ? 2 : 1}`;
+  });
+}
+
+const LOOK_MS = 8000;
+/** A process is busy where it takes this share of a processor between two looks, or grows by so much. */
+const BUSY_SHARE = 0.25;
+const BUSY_BYTES = 16 * 1024 * 1024;
+/** Counted from the last busy one. The later collection finds what time-outs have released since the first. */
+const COLLECTING_LOOKS = [2, 5];
+/** A collection holds the event loop for up to a millisecond a megabyte: larger heaps are left to V8. */
+const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
+
+/**
+ * Gives back the memory of a burst within a minute. V8 collects old garbage when new garbage needs the space, which
+ * takes minutes in a process that has little to do.
+ */
+export function collectAfterBursts(lookMs = LOOK_MS): void {
+  let before = usage();
+  let quietLooks = 0;
+  setInterval(() => {
+    const { processorMs, bytes } = usage();
+    const isBusy = processorMs - before.processorMs > BUSY_SHARE * lookMs || bytes - before.bytes > BUSY_BYTES;
+    quietLooks = isBusy ? 0 : quietLooks + 1;
+    if (COLLECTING_LOOKS.includes(quietLooks) && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX)
+      collectAndCompact();
+    before = usage();
+  }, lookMs).unref();
+}
+
+function usage(): { readonly processorMs: number; readonly bytes: number } {
+  const { user, system } = process.cpuUsage();
+  const { total_heap_size: heapBytes, external_memory: otherBytes } = getHeapStatistics();
+  return { processorMs: (user + system) / 1000, bytes: heapBytes + otherBytes };
+}
+
+/** Without compaction the few objects that outlive a burst keep all of its pages. */
+function collectAndCompact(): void {
+  setFlagsFromString('--expose-gc');
+  setFlagsFromString('--compact-on-every-full-gc');
+  runInNewContext('gc()');
+  setFlagsFromString('--no-compact-on-every-full-gc');
+}

@@ -1,0 +1,93 @@
+import type { Command } from 'commander';
+import { ACTIONS, type Action, parseRateLimits } from '../src/base/index.js';
+import type { AccountInfo, Permission } from '../src/client/index.js';
+import { checkAccountName } from '../src/event/index.js';
+import { collect } from './command-word.js';
+import { clientCommand, Settings, withReader } from './options.js';
+import { printResult, tableOf } from './output.js';
+
+/** Sets of actions that have a name. */
+const ROLES: Readonly<Record<string, readonly Action[]>> = {
+  admin: ACTIONS,
+  producer: ['append'],
+  consumer: ['read', 'consume'],
+  monitor: ['monitor'],
+};
+
+export const PERMISSION_HELP = `Actions are append, read, consume (groups and channels), manage (streams, groups
+and channels), admin (everything about the cluster) and monitor (status, metrics).
+Roles are producer (append), consumer (read, consume), monitor, and admin (all).`;
+
+export function addPermissionOptions(command: Command): Command {
+  return command
+    .option('--allow <actions>', 'a comma list of actions and roles')
+    .option('--on <stream>', 'only in this stream; repeatable (default: all)', collect)
+    .option('-n, --namespace <glob>', 'only with these namespaces; repeatable (default: all)', collect);
+}
+
+export const RATE_LIMIT_HELP = `A rate limit is a kind of call (an action), and how many there may be in a second, a
+minute or an hour: append=100/s (events), read=600/m (calls). Each node counts for
+itself. It holds in place of what --rate-limit of the nodes says of that kind.`;
+
+export function addRateLimitOption(command: Command): Command {
+  return command.option('--rate-limit <limits>', 'what it may do in a time, such as append=100/s; repeatable', collect);
+}
+
+export function rateLimitsOf(settings: Settings): readonly string[] {
+  const given = settings.list('rate-limit') ?? [];
+  settings.checked('rate-limit', () => parseRateLimits(given));
+  return given;
+}
+
+export function permissionOf(settings: Settings): Permission {
+  if (!settings.isGiven('allow')) settings.missing('allow');
+  return {
+    actions: actionsOf(settings),
+    streams: settings.list('on') ?? [],
+    namespaces: settings.list('namespace') ?? [],
+  };
+}
+
+function actionsOf(settings: Settings): Action[] {
+  const words = (settings.text('allow') ?? '').split(',').map((word) => word.trim());
+  const actions = words.flatMap((word) => {
+    const action = ACTIONS.find((each) => each === word);
+    const role = Object.hasOwn(ROLES, word) ? ROLES[word] : undefined;
+    return role ?? action ?? settings.refuse('allow', `${JSON.stringify(word)} is neither an action nor a role`);
+  });
+  return ACTIONS.filter((action) => actions.includes(action));
+}
+
+/** The settings of a command that names an API key or a user. */
+export function settingsFor(command: Command, name: string): Settings {
+  const settings = new Settings(command);
+  settings.checkedArgument('name', () => checkAccountName(name, 'name'));
+  return settings;
+}
+
+export function showCommand(kind: 'key' | 'user'): Command {
+  const help = `Example:\n  $ flotilla ${kind} show NAME --cluster-key cluster.key`;
+  const command = clientCommand('show', `print what a ${kind} may do`, help).argument('<name>', `the ${kind}`);
+  return command.option('--json', 'print one object').action(async (name: string) => {
+    const settings = settingsFor(command, name);
+    const account = await withReader(settings, ({ access }) => access[kind](name));
+    await printResult(settings.flag('json') ? account : accountTable([account]));
+  });
+}
+
+/** API keys or users, one a line. */
+export function accountTable(accounts: readonly AccountInfo[]): string {
+  const rows = accounts.map(({ name, createdMs, permissions, rateLimits }) => [
+    name,
+    new Date(createdMs).toISOString(),
+    permissions.map(wordsOf).join('; '),
+    rateLimits.join(', '),
+  ]);
+  return tableOf([['NAME', 'MADE', 'MAY', 'RATE LIMITS'], ...rows]);
+}
+
+function wordsOf({ actions, streams, namespaces }: Permission): string {
+  const on = streams.length === 0 ? [] : [`in ${streams.join(', ')}`];
+  const only = namespaces.length === 0 ? [] : [`with ${namespaces.join(', ')}`];
+  return [actions.join(', '), ...on, ...only].join(' ');
+}

@@ -1,0 +1,48 @@
+import { invalidArgument, LIMITS } from '../base/index.js';
+import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
+import { ClusterPin } from '../rpc/index.js';
+import { type AccessOptions, securityOf } from './access.js';
+import { checkOptions } from './arguments.js';
+import type { ClientContext } from './connection/attempts.js';
+import { Hosts } from './connection/hosts.js';
+
+export interface ClientOptions extends AccessOptions {
+  /**
+   * Any members of the cluster, as HOST[:PORT] or a comma list; the others are learned from them. Default:
+   * `localhost:3000`.
+   */
+  readonly hosts?: string | readonly string[] | undefined;
+  /** Default: `default`, the stream that always exists. */
+  readonly stream?: string | undefined;
+  /**
+   * Produce through the stream's leader (default), which saves a hop. `false`: stay with the node at hand while it
+   * answers, so that events bear its actor.
+   */
+  readonly followLeader?: boolean | undefined;
+  /** How long a call may take, retries included. Default: 30 s. */
+  readonly timeoutMs?: number | undefined;
+  /** How long to look for a first node that answers. Default: 5 s, at most `timeoutMs`. */
+  readonly connectTimeoutMs?: number | undefined;
+}
+
+/** What a client begins with. Throws INVALID_ARGUMENT, which names the option. */
+export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'onConnected'> {
+  checkOptions(options, { stream: 'string', followLeader: 'boolean' });
+  const { hosts = 'localhost', stream = DEFAULT_STREAM, followLeader = true } = options;
+  checkStreamName(stream, 'stream');
+  const timeoutMs = positive(options.timeoutMs ?? LIMITS.clientTimeoutMs, 'timeoutMs');
+  const connectTimeoutMs = positive(options.connectTimeoutMs ?? LIMITS.clientConnectTimeoutMs, 'connectTimeoutMs');
+  return {
+    hosts: new Hosts(hosts),
+    cluster: new ClusterPin(securityOf(options)),
+    stream,
+    followLeader,
+    timeoutMs,
+    connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
+  };
+}
+
+function positive(value: number, option: string): number {
+  if (Number.isSafeInteger(value) && value > 0) return value;
+  throw invalidArgument(`${option}: ${String(value)} is not a whole number above 0`);
+}

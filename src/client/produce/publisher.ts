@@ -1,0 +1,73 @@
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { RpcClient } from '../../rpc/index.js';
+import { packBody, proto } from '../../wire/index.js';
+import { Attempts, type ClientContext, KEEPALIVE } from '../connection/attempts.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
+
+const EVENT = proto.EventServiceDefinition;
+
+/**
+ * Hands events that are not stored to those who are listening. One call follows another, over one connection: so they
+ * keep their order.
+ */
+export class Publisher {
+  private readonly context: ClientContext;
+  private client: RpcClient<typeof EVENT> | undefined;
+  private last: Promise<unknown> = Promise.resolve();
+  private waitingBytes = 0;
+
+  constructor(context: ClientContext) {
+    this.context = context;
+  }
+
+  /** Resolves with the number of nodes that took them for somebody. */
+  async publish(inputs: readonly EventInput[], options: CallOptions = {}): Promise<number> {
+    const signal = signalOf(options);
+    const events = toNewEvents(inputs);
+    const bytes = checkCallSize(events);
+    if (this.waitingBytes > 0 && this.waitingBytes + bytes > LIMITS.clientBufferBytes)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits to be published: await the calls before this one');
+    this.waitingBytes += bytes;
+    const request = { stream: this.context.stream, events: [], packed: packBody(events) };
+    const published = this.last.then(() => this.send(request, signal));
+    this.last = published.catch(() => undefined);
+    try {
+      return await published;
+    } finally {
+      this.waitingBytes -= bytes;
+    }
+  }
+
+  /** Waits for the call that is under way; those behind it are not made. */
+  async close(): Promise<void> {
+    await this.last;
+    this.client?.close();
+  }
+
+  /** A call is made again only where it certainly had no effect: nobody hears an event twice. */
+  private async send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
+    const attempts = new Attempts(this.context, { signal });
+    for (;;) {
+      try {
+        const call = { timeoutMs: attempts.overdueMs(PATIENCE), signal };
+        const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
+        attempts.contact();
+        return nodes;
+      } catch (error) {
+        await attempts.failed(toFlotillaError(error));
+      }
+    }
+  }
+
+  private clientTo(address: string): RpcClient<typeof EVENT> {
+    if (this.client?.address !== address) {
+      this.client?.close();
+      this.client = new RpcClient(EVENT, address, { ...KEEPALIVE, cluster: this.context.cluster });
+    }
+    return this.client;
+  }
+}
+
+/** The leader waits for other nodes, where one is silent: see `LIMITS.hearingMs`. */
+const PATIENCE = 3;

@@ -1,0 +1,100 @@
+import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.js';
+import { checkStreamName } from '../event/index.js';
+import { type ClientDuplex, RpcClient } from '../rpc/index.js';
+import { type LogRecord, proto } from '../wire/index.js';
+import { replicasOf } from './admin.js';
+import { checkOptions, checkText } from './arguments.js';
+import { Attempts, type ClientContext, KEEPALIVE } from './connection/attempts.js';
+import { connected } from './connection/read-in-turn.js';
+import { type CallOptions, linkSignals, signalOf } from './connection/signals.js';
+
+/** The log of a stream, as `readLog` gives it out. */
+export interface LogCopy {
+  readonly checkpoint: Uint8Array;
+  /** Begins with the first each time that it is called: another node may have to be asked. */
+  readonly records: () => AsyncIterable<readonly Pick<LogRecord, 'bytes'>[]>;
+}
+
+export interface RestoreLogOptions extends CallOptions {
+  /** How many nodes have it, up to 7. Default: 3, or as many as the cluster has. */
+  readonly replicas?: number | undefined;
+}
+
+type Call = ClientDuplex<proto.RestoreLogRequest, proto.RestoreLogResponse>;
+
+/** See `FlotillaClient.restoreLog`. */
+export async function restoreLog(
+  context: ClientContext,
+  name: string,
+  copy: LogCopy,
+  options: RestoreLogOptions,
+): Promise<{ readonly incarnation: string }> {
+  checkText(name, 'name');
+  checkStreamName(name, 'name');
+  checkOptions(copy, { checkpoint: 'object', records: 'function' }, 'copy');
+  checkOptions(options, {});
+  const replicas = replicasOf(options.replicas);
+  const { signal, release } = linkSignals([context.closing, signalOf(options)]);
+  try {
+    const attempts = new Attempts(context, { signal });
+    for (;;) {
+      const client = new RpcClient(proto.BackupServiceDefinition, attempts.address, {
+        ...KEEPALIVE,
+        cluster: context.cluster,
+      });
+      const call: Call = client.duplex('restoreLog', { signal });
+      try {
+        await connected(client, call, attempts.overdueMs());
+        attempts.contact();
+        const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
+        return await exchanged(call, send(call, start, copy));
+      } catch (error) {
+        await attempts.failed(toFlotillaError(error));
+      } finally {
+        call.cancel();
+        client.close();
+      }
+    }
+  } finally {
+    release();
+  }
+}
+
+async function send(call: Call, start: proto.RestoreStart, { checkpoint, records }: LogCopy): Promise<void> {
+  await call.send({ content: { $case: 'start', value: start } });
+  for (let offset = 0; offset < checkpoint.byteLength; offset += LIMITS.snapshotChunkBytes) {
+    const value = checkpoint.subarray(offset, offset + LIMITS.snapshotChunkBytes);
+    await call.send({ content: { $case: 'checkpoint', value } });
+  }
+  for await (const some of records())
+    for (const part of messagesOf(some)) await call.send({ content: { $case: 'records', value: { records: part } } });
+  await call.send({ content: { $case: 'end', value: {} } });
+  call.end();
+}
+
+/** As many records as a message is to hold, at least one each. */
+function* messagesOf(records: readonly Pick<LogRecord, 'bytes'>[]): Generator<Uint8Array[], void, undefined> {
+  let message: Uint8Array[] = [];
+  let size = 0;
+  for (const { bytes } of records) {
+    if (message.length > 0 && size + bytes.byteLength > LIMITS.readChunkBytes) {
+      yield message;
+      [message, size] = [[], 0];
+    }
+    message.push(bytes);
+    size += bytes.byteLength;
+  }
+  if (message.length > 0) yield message;
+}
+
+/** The call's failure ends both directions, so that whichever hears of it first tells the same. */
+async function exchanged(call: Call, sending: Promise<void>): Promise<proto.RestoreLogResponse> {
+  let answer: proto.RestoreLogResponse | undefined;
+  const receiving = call.receive((response) => {
+    answer = response;
+    return undefined;
+  });
+  await Promise.all([sending, receiving]);
+  if (answer === undefined) throw new FlotillaError('OUTCOME_UNKNOWN', 'the node has ended the call without an answer');
+  return answer;
+}

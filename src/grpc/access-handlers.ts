@@ -1,0 +1,56 @@
+import { formatRateLimit } from '../base/index.js';
+import type { ApiKey, User } from '../machine/cluster/index.js';
+import type { Handlers } from '../rpc/index.js';
+import type { AccessUseCases, TokenUseCases } from '../service/index.js';
+import { permissionToProto, type proto } from '../wire/index.js';
+
+/** proto/flotilla/v1/access_service.proto. */
+export function accessHandlers(
+  access: AccessUseCases,
+  tokens: TokenUseCases,
+): Handlers<typeof proto.AccessServiceDefinition> {
+  return {
+    createApiKey: async (request, { caller }) => {
+      const { apiKey, secret } = await access.createApiKey(caller, request);
+      return { apiKey: accountToProto(apiKey), secret };
+    },
+    listApiKeys: async (_, { caller }) => ({ apiKeys: (await access.apiKeys(caller)).map(accountToProto) }),
+    getApiKey: async ({ name }, { caller }) => ({ apiKey: accountToProto(await access.apiKey(caller, name)) }),
+    rotateApiKey: async (request, { caller }) => ({ secret: await access.rotateApiKey(caller, request) }),
+    revokeApiKey: async ({ name }, { caller }) => {
+      await access.revokeApiKey(caller, name);
+      return {};
+    },
+    createUser: async (request, { caller }) => ({ user: accountToProto(await access.createUser(caller, request)) }),
+    listUsers: async (_, { caller }) => ({ users: (await access.users(caller)).map(accountToProto) }),
+    getUser: async ({ name }, { caller }) => ({ user: accountToProto(await access.user(caller, name)) }),
+    setPassword: async (request, { caller }) => {
+      await access.setPassword(caller, request);
+      return {};
+    },
+    changePassword: async (request, { caller, peer }) => {
+      await access.changePassword(caller, request, addressOf(peer));
+      return {};
+    },
+    deleteUser: async ({ name }, { caller }) => {
+      await access.deleteUser(caller, name);
+      return {};
+    },
+    createToken: async (request, { caller, peer }) => await tokens.createToken(caller, request, addressOf(peer)),
+  };
+}
+
+/** Without the port. */
+function addressOf(peer: string): string {
+  return peer.slice(0, peer.lastIndexOf(':'));
+}
+
+/** What they have in common; the hashes stay here. */
+function accountToProto({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): proto.ApiKey & proto.User {
+  return {
+    name,
+    permissions: permissions.map(permissionToProto),
+    rateLimits: rateLimits.map(formatRateLimit),
+    createdMs,
+  };
+}

@@ -1,0 +1,89 @@
+import { invalidArgument } from '../base/index.js';
+import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
+import type { Handlers } from '../rpc/index.js';
+import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
+import type { proto } from '../wire/index.js';
+import { filterToProto } from './channel-handlers.js';
+import { groupToProto, startFromProto } from './group-handlers.js';
+
+/** proto/flotilla/v1/webhook_service.proto. */
+export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof proto.WebhookServiceDefinition> {
+  return {
+    createWebhook: async ({ settings, start, ...request }, { caller }) =>
+      withSecret(
+        await webhooks.create(caller, {
+          ...request,
+          settings: settingsFromProto(settings),
+          start: startFromProto(start),
+        }),
+      ),
+    getWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.show(caller, request)) }),
+    listWebhooks: async (request, { caller }) => ({
+      webhooks: (await webhooks.list(caller, request)).map(webhookToProto),
+    }),
+    setWebhook: async ({ settings, ...request }, { caller }) => ({
+      webhook: webhookToProto(await webhooks.change(caller, { ...request, settings: settingsFromProto(settings) })),
+    }),
+    pauseWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.pause(caller, request)) }),
+    resumeWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.resume(caller, request)) }),
+    deleteWebhook: async (request, { caller }) => {
+      await webhooks.delete(caller, request);
+      return {};
+    },
+    rotateWebhookSecret: async (request, { caller }) => withSecret(await webhooks.rotateSecret(caller, request)),
+    testWebhook: async (request, { caller }) => ({ attempt: attemptToProto(await webhooks.test(caller, request)) }),
+    listWebhookAttempts: async (request, { caller }) => ({
+      attempts: (await webhooks.attempts(caller, request)).map(attemptToProto),
+    }),
+  };
+}
+
+function settingsFromProto(settings: proto.WebhookSettings | undefined): WebhookSettings {
+  if (settings === undefined) return {};
+  const { url, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  return {
+    url: url || undefined,
+    filter,
+    order: wordOf('order', order, GROUP_ORDERS),
+    format: wordOf('format', format, WEBHOOK_FORMATS),
+    timeoutMs: timeoutMs || undefined,
+    maxDeliveries: maxDeliveries || undefined,
+    backoffMs: backoffMs || undefined,
+    backoffMaxMs: backoffMaxMs || undefined,
+    onUndeliverable: wordOf('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
+    maxRedirects: settings.maxRedirects === 0 ? undefined : Math.max(0, settings.maxRedirects),
+  };
+}
+
+/** Their positions, less one, are the protocol's numbers. */
+function wordOf<Word extends string>(field: string, value: number, words: readonly Word[]): Word | undefined {
+  const word = words[value - 1];
+  if (value === 0 || word !== undefined) return word;
+  throw invalidArgument(`settings.${field}: ${value} is unknown; use 1 to ${words.length}`);
+}
+
+function withSecret({ webhook, secret }: WebhookWithSecret): proto.CreateWebhookResponse {
+  return { webhook: webhookToProto(webhook), secret };
+}
+
+function webhookToProto(info: WebhookInfo): proto.Webhook {
+  const { url, format, timeoutMs, maxRedirects, onUndeliverable, pausedFor, settings } = info;
+  const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  return {
+    name: info.name,
+    settings: {
+      ...{ url, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
+      maxRedirects: maxRedirects === 0 ? -1 : maxRedirects,
+      filter: filterToProto(filter),
+      order: GROUP_ORDERS.indexOf(order) + 1,
+      format: WEBHOOK_FORMATS.indexOf(format) + 1,
+      onUndeliverable: UNDELIVERABLE.indexOf(onUndeliverable) + 1,
+    },
+    pausedFor,
+    group: groupToProto(info),
+  };
+}
+
+function attemptToProto({ id, ...attempt }: WebhookAttempt): proto.WebhookAttempt {
+  return { eventId: id, ...attempt };
+}

@@ -1,0 +1,16 @@
+import type { Service } from '../service/index.js';
+import { apiRoute, json, type Route } from './route.js';
+
+export function clusterRoutes({ cluster }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/cluster',
+      { call: 'ClusterService/GetStatus', summary: 'The nodes, and how they are' },
+      async ({ caller }) => {
+        const { actor: actorId, ...status } = await cluster.status(caller);
+        return json(200, { ...status, actorId });
+      },
+    ),
+  ];
+}

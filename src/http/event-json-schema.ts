@@ -1,0 +1,50 @@
+import type { Schema } from './schema.js';
+
+const TEXT = { type: 'string' } as const;
+const ID = { type: 'string', description: '25 digits, or COUNTER.ACTOR such as 12345.1' } as const;
+
+/** What an event is made of that a program sends; `newEventFromJson` checks it. */
+const NEW_EVENT_KEYS = {
+  namespace: { type: 'string', description: 'such as /orders/7' },
+  type: TEXT,
+  contentType: TEXT,
+  parentId: { ...ID, description: 'the event that caused this one' },
+  metadata: { type: 'object', additionalProperties: TEXT },
+  data: { type: 'string', description: 'text' },
+  dataBase64: { type: 'string', description: 'what is not text, in place of data' },
+} as const;
+
+export const NEW_EVENT: Schema = {
+  type: 'object',
+  properties: {
+    ...NEW_EVENT_KEYS,
+    durable: { type: 'boolean', description: 'false: not stored, only for those who are listening now' },
+  },
+  required: ['namespace'],
+  examples: [{ namespace: '/orders/7', type: 'placed', data: '{"total":42}' }],
+};
+
+export const EVENT: Schema = {
+  type: 'object',
+  properties: { id: ID, timestamp: { type: 'string', description: 'ISO 8601, UTC' }, ...NEW_EVENT_KEYS },
+  required: ['id', 'timestamp', 'namespace'],
+};
+
+/** What an event is in other people's words; `newEventFromCloudEvent` checks it. */
+export const CLOUD_EVENT: Schema = {
+  type: 'object',
+  description: 'CloudEvents 1.0: the subject is the namespace, or the source where there is none',
+  properties: {
+    specversion: TEXT,
+    id: TEXT,
+    source: TEXT,
+    type: TEXT,
+    subject: TEXT,
+    time: TEXT,
+    datacontenttype: TEXT,
+    dataschema: TEXT,
+    data_base64: TEXT,
+  },
+  required: ['specversion', 'id', 'source', 'type'],
+  examples: [{ specversion: '1.0', id: 'a1', source: 'https://shop.example', type: 'placed', subject: '/orders/7' }],
+};

@@ -1,0 +1,80 @@
+import { isMap, LineCounter, parseDocument } from 'yaml';
+import { LIMITS } from '../../base/index.js';
+
+/** Options of the client commands that a context may give, by their long names. */
+export const CONTEXT_OPTIONS = ['host', 'port', 'stream', 'api-key', 'token', 'ca', 'cluster-key'] as const;
+
+export type ContextOption = (typeof CONTEXT_OPTIONS)[number];
+
+export type Context = ReadonlyMap<ContextOption, string>;
+
+const CURRENT = 'current-context';
+
+/** The clusters that a user calls. */
+export interface Contexts {
+  /** That which holds where none is named. */
+  readonly current: string | undefined;
+  readonly byName: ReadonlyMap<string, Context>;
+}
+
+/** Reads the file. Throws an Error that says what is wrong, and never what is written there: it may be a secret. */
+export function parseContexts(text: string): Contexts {
+  const byName = new Map<string, Context>();
+  const { [CURRENT]: current, contexts, ...others } = recordIn(documentOf(text).toJS(ALIASES) ?? {}, 'the file');
+  requireNone(others, [CURRENT, 'contexts']);
+  for (const [name, said] of Object.entries(recordIn(contexts ?? {}, 'contexts')))
+    byName.set(name, contextIn(said, `contexts.${name}`));
+  if (current === undefined || current === null) return { current: undefined, byName };
+  if (typeof current !== 'string' || !byName.has(current)) throw new Error(`${CURRENT} is none of its contexts`);
+  return { current, byName };
+}
+
+/** The same file, in which another context holds; all else stays as it was written. */
+export function withCurrentContext(text: string, name: string): string {
+  const document = documentOf(text);
+  document.set(CURRENT, name);
+  return document.toString({ lineWidth: 0 });
+}
+
+const ALIASES = { maxAliasCount: LIMITS.configFileAliases };
+
+function documentOf(text: string): ReturnType<typeof parseDocument> {
+  const lines = new LineCounter();
+  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
+  const [problem] = [...document.errors, ...document.warnings];
+  if (problem !== undefined) throw new Error(`line ${lines.linePos(problem.pos[0]).line} is no YAML (${problem.code})`);
+  if (document.contents !== null && !isMap(document.contents)) throw new Error('it has no "contexts:"');
+  return document;
+}
+
+function contextIn(said: unknown, place: string): Context {
+  const record = recordIn(said, place);
+  const known = CONTEXT_OPTIONS.flatMap((option) => {
+    const { [option]: value = undefined } = record;
+    if (value === undefined) return [];
+    if (typeof value !== 'string' && typeof value !== 'number')
+      throw new Error(`${place}.${option} is no single value`);
+    return [[option, String(value)] as const];
+  });
+  requireNone(
+    Object.fromEntries(Object.entries(record).filter(([key]) => !isContextOption(key))),
+    CONTEXT_OPTIONS,
+    place,
+  );
+  return new Map(known);
+}
+
+function isContextOption(key: string): key is ContextOption {
+  return CONTEXT_OPTIONS.some((option) => option === key);
+}
+
+function recordIn(value: unknown, place: string): Record<string, unknown> {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value };
+  throw new Error(`${place} is no list of "key: value" lines`);
+}
+
+function requireNone(others: Readonly<Record<string, unknown>>, known: readonly string[], place = 'the file'): void {
+  const [other] = Object.keys(others);
+  if (other === undefined) return;
+  throw new Error(`${place} has ${JSON.stringify(other)}, which is no setting; there are ${known.join(', ')}`);
+}

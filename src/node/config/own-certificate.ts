@@ -1,0 +1,44 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
+import { invalidArgument, messageOf } from '../../base/index.js';
+import type { Identity } from '../../rpc/index.js';
+
+/** A certificate of the operator's own, which clients are shown: the files of --tls-cert and --tls-key. */
+export class OwnCertificate {
+  private readonly certificateFile: string;
+  private readonly keyFile: string;
+  private readonly readFile: (path: string) => string;
+
+  constructor(certificateFile: string, keyFile: string, readFile: (path: string) => string) {
+    this.certificateFile = certificateFile;
+    this.keyFile = keyFile;
+    this.readFile = readFile;
+  }
+
+  /** As the files are now. Throws INVALID_ARGUMENT, which names the option and the file, where they can't be used. */
+  read(): Identity {
+    const certificate = this.readWith('--tls-cert', this.certificateFile, (text) => {
+      const { validFrom, validTo } = new X509Certificate(text);
+      const now = new Date();
+      if (new Date(validTo) <= now) throw new Error(`the certificate has expired: it was valid until ${validTo}`);
+      if (new Date(validFrom) > now) throw new Error(`the certificate is not valid before ${validFrom}`);
+      // It looks at the whole chain, and at how strong the key is.
+      createSecureContext({ cert: text });
+    });
+    const key = this.readWith('--tls-key', this.keyFile, (text) => {
+      if (!new X509Certificate(certificate).checkPrivateKey(createPrivateKey(text)))
+        throw new Error(`it is not the key of the certificate in ${this.certificateFile}`);
+    });
+    return { certificate, key };
+  }
+
+  private readWith(option: string, path: string, check: (text: string) => void): string {
+    try {
+      const text = this.readFile(path);
+      check(text);
+      return text;
+    } catch (cause) {
+      throw invalidArgument(`${option}: ${path}: ${messageOf(cause)}`, { cause });
+    }
+  }
+}

@@ -1,0 +1,67 @@
+import { join, resolve } from 'node:path';
+import { FlotillaError, toFlotillaError } from '../base/index.js';
+import type { FlotillaClient, StreamSummary } from '../client/index.js';
+import { makeDirectories } from '../storage/directory/index.js';
+import { readCheckedFile, replaceCheckedFile } from '../storage/disk/index.js';
+import { nodeDisk } from '../storage/level/index.js';
+import { type BackupRun, backUp } from './backup.js';
+import { BackupFolder } from './backup-folder.js';
+
+/** Which of the folders beside it are of streams that there were; no stream can have its name. */
+const LIST = '@streams';
+
+interface BackupList {
+  readonly streams: readonly string[];
+}
+
+export interface BackupAllOptions {
+  readonly streams: readonly StreamSummary[];
+  /** Runs the backup of one stream with a client of it. */
+  readonly withClientOf: (
+    stream: string,
+    run: (client: Pick<FlotillaClient, 'readLog'>) => Promise<BackupRun>,
+  ) => Promise<BackupRun>;
+  readonly directory: string;
+}
+
+/** What has become of one stream. */
+export type StreamBackup =
+  | ({ readonly stream: string } & BackupRun)
+  | { readonly stream: string; readonly error: FlotillaError };
+
+/**
+ * Backs streams up, one after the other, each into a folder of its own, or adds to that what is new. A stream that was
+ * made anew has another folder than the one of its name before.
+ */
+export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
+  const { streams, withClientOf } = options;
+  const parent = resolve(options.directory);
+  await makeDirectories(parent);
+  if ((await BackupFolder.open(parent)).manifest !== undefined)
+    throw new FlotillaError('INVALID_ARGUMENT', `${parent} is the backup of one stream: use another directory for all`);
+  const held: string[] = [];
+  for (const { name: stream, incarnation } of streams) {
+    const folder = `${stream}@${incarnation.slice(0, 8)}`;
+    const directory = join(parent, folder);
+    try {
+      yield { stream, ...(await withClientOf(stream, (client) => backUp({ client, stream, directory }))) };
+    } catch (error) {
+      yield { stream, error: toFlotillaError(error) };
+    }
+    // What an earlier run has brought counts where this one fails.
+    const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
+    if (manifest !== undefined) held.push(folder);
+  }
+  const list: BackupList = { streams: held };
+  await replaceCheckedFile(nodeDisk, join(parent, LIST), list);
+}
+
+/**
+ * The backups of all streams that there were when the directory was written last; undefined where it is not one of all
+ * streams.
+ */
+export async function backupsIn(directory: string): Promise<string[] | undefined> {
+  const parent = resolve(directory);
+  const list = await readCheckedFile<BackupList>(nodeDisk, join(parent, LIST));
+  return list?.streams.map((folder) => join(parent, folder));
+}

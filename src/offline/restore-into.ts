@@ -1,0 +1,57 @@
+import { resolve } from 'node:path';
+import { invalidArgument } from '../base/index.js';
+import type { FlotillaClient } from '../client/index.js';
+import { encodeCheckpoint, type LogTail } from '../wire/index.js';
+import { summaryOf } from './backup.js';
+import { backupsIn } from './backup-all.js';
+import { BackupFolder } from './backup-folder.js';
+import { tailAfterAll } from './new-cluster-membership.js';
+import type { RestoredLog } from './restore.js';
+import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
+
+export interface RestoreIntoOptions {
+  readonly client: Pick<FlotillaClient, 'restoreLog'>;
+  readonly backupDirectory: string;
+  /** The name of the new stream. */
+  readonly stream: string;
+  /** How many nodes have it; absent: 3, or as many as there are. */
+  readonly replicas?: number | undefined;
+  /** Absent: everything. */
+  readonly point?: RestorePoint | undefined;
+  /** Called with the counter of the last event that is sent. */
+  readonly onProgress?: (lastCounter: number) => void;
+}
+
+/**
+ * Makes of a backup a new stream of a running cluster. Throws INVALID_ARGUMENT where the point is not in the backup,
+ * DATA_LOSS where that is damaged, and as `FlotillaClient.restoreLog` does.
+ */
+export async function restoreInto(options: RestoreIntoOptions): Promise<RestoredLog> {
+  const { client, stream, replicas, point, onProgress } = options;
+  const directory = resolve(options.backupDirectory);
+  if ((await backupsIn(directory)) !== undefined)
+    throw invalidArgument(`${directory} is a backup of all streams: name the folder of one in it`);
+  const backup = await BackupFolder.open(directory);
+  const summary = summaryOf(backup.path, backup.requireManifest());
+  requireWithin(backup, point);
+  const checkpoint = await backup.readCheckpoint();
+  const { before } = checkpoint;
+  let tail: LogTail = before;
+  async function* records() {
+    tail = before;
+    for await (const some of recordsThrough(backup, point)) {
+      yield some;
+      tail = tailAfterAll(tail, some);
+      onProgress?.(tail.nextCounter - 1);
+    }
+  }
+  const copy = { checkpoint: encodeCheckpoint(checkpoint), records };
+  const { incarnation } = await client.restoreLog(stream, copy, { replicas });
+  return {
+    backup: summary,
+    stream,
+    incarnation,
+    firstCounter: before.nextCounter,
+    lastCounter: tail.nextCounter - 1,
+  };
+}

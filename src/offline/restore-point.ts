@@ -1,0 +1,106 @@
+import { FlotillaError, LIMITS } from '../base/index.js';
+import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
+import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
+import { type BackupFolder, tailOf } from './backup-folder.js';
+
+/** Up to where a log is restored. */
+export type RestorePoint =
+  /** Through the batch that holds this event. */
+  | { readonly kind: 'event'; readonly counter: number; readonly id?: EventId | undefined }
+  /** Up to the first batch with a later time; times need not rise from one to the next. */
+  | { readonly kind: 'time'; readonly utcMs: number };
+
+/** Where the point is an event, it must be one of the backup's. */
+export function requireWithin(backup: BackupFolder, point: RestorePoint | undefined): void {
+  if (point?.kind !== 'event') return;
+  const { begin } = backup.requireManifest();
+  const [first, last] = [begin.nextCounter, tailOf(backup.requireManifest()).nextCounter - 1];
+  if (point.counter >= first && point.counter <= last) return;
+  const held = last < first ? 'it has none' : `it has ${first} to ${last}`;
+  throw new FlotillaError('INVALID_ARGUMENT', `the backup has no event ${point.counter}: ${held}`);
+}
+
+/** The records of a backup up to a point, in groups of which each is worth a write. */
+export async function* recordsThrough(
+  backup: BackupFolder,
+  point: RestorePoint | undefined,
+): AsyncGenerator<readonly LogRecord[], void, undefined> {
+  const { begin } = backup.requireManifest();
+  let tail = begin;
+  for await (const records of backup.records()) {
+    let waiting: LogRecord[] = [];
+    let bytes = 0;
+    for (const record of records) {
+      const cut = point === undefined ? undefined : cutRecord(record, tail, point);
+      const kept = cut === undefined ? record : cut.kept;
+      if (kept !== undefined) {
+        waiting.push(kept);
+        tail = tailAfter(kept);
+        bytes += kept.bytes.byteLength;
+      }
+      if (cut !== undefined) {
+        // A time before all that there is was hardly meant.
+        if (tail.nextCounter === begin.nextCounter)
+          throw new FlotillaError('INVALID_ARGUMENT', 'the backup has no event that is so old');
+        yield waiting;
+        return;
+      }
+      if (bytes < LIMITS.writeGroupBytes) continue;
+      yield waiting;
+      waiting = [];
+      bytes = 0;
+    }
+    yield waiting;
+  }
+}
+
+/**
+ * What is kept of the record in which the point lies: all of it, the batches
+ * before the point, sealed anew, or nothing. Undefined where the point lies
+ * behind the record, which is kept whole then. `before` is what it follows.
+ */
+function cutRecord(
+  record: LogRecord,
+  before: LogTail,
+  point: RestorePoint,
+): { readonly kept: LogRecord | undefined } | undefined {
+  if (record.kind !== 'events') return undefined;
+  const batches = partsOf(record);
+  const count = point.kind === 'event' ? countThrough(batches, point) : countUntil(batches, point.utcMs);
+  if (count === undefined) return undefined;
+  if (count === batches.length) return { kept: record };
+  return { kept: count === 0 ? undefined : sealed(record, before, batches.slice(0, count)) };
+}
+
+function countThrough(
+  batches: readonly StoredBatch[],
+  { counter, id }: RestorePoint & { kind: 'event' },
+): number | undefined {
+  const position = batches.findIndex(({ header }) => counter < header.baseCounter + header.count);
+  const batch = batches[position];
+  if (batch === undefined) return undefined;
+  if (id !== undefined && batch.header.actor !== id.actor) {
+    const there = formatEventId({ counter: id.counter, actor: batch.header.actor });
+    throw new FlotillaError(
+      'INVALID_ARGUMENT',
+      `event ${counter} of the backup is ${there}, not ${formatEventId(id)}: is it the id of another stream?`,
+    );
+  }
+  return position + 1;
+}
+
+function countUntil(batches: readonly StoredBatch[], utcMs: number): number | undefined {
+  const position = batches.findIndex(({ header }) => header.timestampMs > utcMs);
+  return position === -1 ? undefined : position;
+}
+
+function sealed({ kind, term }: LogRecord, before: LogTail, batches: readonly StoredBatch[]): LogRecord {
+  const payload = Buffer.concat(batches.map(({ bytes }) => bytes));
+  const eventCount = batches.reduce((sum, { header }) => sum + header.count, 0);
+  const timestampMs = Math.max(...batches.map(({ header }) => header.timestampMs));
+  return sealRecord(
+    before,
+    { kind, term, eventCount, payloadBytes: payload.byteLength, appendedMs: timestampMs },
+    (target) => target.set(payload),
+  );
+}

@@ -1,0 +1,96 @@
+import { ByteBudget, type Caller, LIMITS, NOBODY } from '../base/index.js';
+import { UnsentResponses } from './flow-control.js';
+
+/** What may be held for some calls: requests that came in, and responses that their connections have not taken. */
+export interface Budgets {
+  readonly inbound: ByteBudget;
+  readonly unsent: UnsentResponses;
+}
+
+/** What all calls of a principal share; of callers that do not say who they are, those of an address. */
+interface Share extends Budgets {
+  /** Connections that they come by. */
+  connections: number;
+  calls: number;
+}
+
+/** What a node holds for its callers. No principal, and no address of those that have none, can use up all of it. */
+export class CallerBudgets {
+  /** What all of them share. */
+  readonly node: Budgets = {
+    inbound: new ByteBudget(LIMITS.inboundBytes),
+    unsent: new UnsentResponses(LIMITS.unsentBytes),
+  };
+  private readonly shares = new Map<string, Share>();
+
+  /** `address`: that of the connection's peer. */
+  connected(address: string): ConnectionBudgets {
+    return new ConnectionBudgets(address, this);
+  }
+
+  join(name: string): Share {
+    const share = this.shares.get(name) ?? {
+      inbound: new ByteBudget(LIMITS.inboundBytesPerCaller, this.node.inbound),
+      unsent: new UnsentResponses(LIMITS.unsentBytesPerCaller, this.node.unsent),
+      connections: 0,
+      calls: 0,
+    };
+    this.shares.set(name, share);
+    share.connections++;
+    return share;
+  }
+
+  leave(name: string, share: Share): void {
+    share.connections--;
+    if (share.connections === 0) this.shares.delete(name);
+  }
+}
+
+/** One connection's part of that. A proxy may bring the calls of many principals on one. */
+export class ConnectionBudgets {
+  private readonly address: string;
+  private readonly node: CallerBudgets;
+  private readonly parts = new Map<string, { readonly share: Share; readonly budgets: Budgets }>();
+
+  constructor(address: string, node: CallerBudgets) {
+    this.address = address;
+    this.node = node;
+  }
+
+  /**
+   * What a call of this caller may hold, until `ended` is called; undefined where its principal has as many calls under
+   * way as it may.
+   */
+  begin(caller: Caller): (Budgets & { readonly ended: () => void }) | undefined {
+    const { account, principal } = caller;
+    const hasNone = caller === NOBODY;
+    const { share, budgets } = this.partOf(hasNone || account !== undefined ? principal : this.address);
+    const most = hasNone ? LIMITS.callsOfNobody : account && LIMITS.callsPerPrincipal;
+    if (most !== undefined && share.calls >= most) return undefined;
+    const ofAddress = hasNone ? [this.partOf(`${principal} at ${this.address}`).share] : [];
+    if (ofAddress.some(({ calls }) => calls >= LIMITS.callsOfNobodyPerAddress)) return undefined;
+    const count = (calls: number): void => {
+      for (const each of [share, ...ofAddress]) each.calls += calls;
+    };
+    count(1);
+    return { ...budgets, ended: () => count(-1) };
+  }
+
+  close(): void {
+    for (const [name, { share }] of this.parts) this.node.leave(name, share);
+    this.parts.clear();
+  }
+
+  private partOf(name: string): { readonly share: Share; readonly budgets: Budgets } {
+    const known = this.parts.get(name);
+    if (known !== undefined) return known;
+    const share = this.node.join(name);
+    const budgets = {
+      inbound: new ByteBudget(LIMITS.inboundBytesPerConnection, share.inbound),
+      unsent: new UnsentResponses(LIMITS.unsentBytesPerConnection, share.unsent),
+    };
+    const part = { share, budgets };
+    this.parts.set(name, part);
+    return part;
+  }
+}

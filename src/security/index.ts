@@ -1,0 +1,4 @@
+export { CertificateAuthority } from './certificates.js';
+export { ClusterKey } from './cluster-key.js';
+export { Passwords } from './passwords.js';
+export { TokenKeys } from './token-keys.js';

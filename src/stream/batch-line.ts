@@ -1,0 +1,28 @@
+import { FlotillaError, LIMITS } from '../base/index.js';
+
+/** Batches that are looked at one after another, in the order in which they came, and no more of them than fit. */
+export class BatchLine {
+  private last: Promise<unknown> = Promise.resolve();
+  private waiting = 0;
+  private waitingBytes = 0;
+
+  get isEmpty(): boolean {
+    return this.waiting === 0;
+  }
+
+  /** Rejects with TOO_MANY_REQUESTS. */
+  async run<Result>(bytes: number, look: () => Promise<Result>): Promise<Result> {
+    if (this.waiting > 0 && this.waitingBytes + bytes > LIMITS.uncheckedBytes)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits to be checked; nothing was done: try again');
+    this.waiting++;
+    this.waitingBytes += bytes;
+    const looked = this.last.then(look);
+    this.last = looked.catch(() => undefined);
+    try {
+      return await looked;
+    } finally {
+      this.waiting--;
+      this.waitingBytes -= bytes;
+    }
+  }
+}

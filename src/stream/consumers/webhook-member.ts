@@ -1,0 +1,144 @@
+import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.js';
+import type { Clock } from '../../group/index.js';
+import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
+import { eventToJson } from '../../wire/index.js';
+import type { WebhookRequest, WebhookTransport } from '../ports.js';
+import type { Consumers } from './consumers.js';
+import type { Delivery, Refusal, Seat, Settlement } from './member.js';
+
+export interface WebhookMemberOptions {
+  /** As it is while this member is in it: another one joins when it changes. */
+  readonly group: WebhookGroup;
+  /** Names the stream to targets. */
+  readonly source: string;
+  readonly transport: WebhookTransport;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A target that answers this wants nothing more. */
+const GONE = 410;
+
+/** Retry-After may ask for a year. */
+const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
+
+/** After these another node leads: its requests would meet those that are still under way here. */
+const LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'SHUTTING_DOWN']);
+
+/** Sends the events of a webhook's group, and answers for them by what the target says. */
+export class WebhookMember {
+  private readonly options: WebhookMemberOptions;
+  private readonly lost = new AbortController();
+  private readonly underWay = new Set<Promise<void>>();
+  /** Whether the webhook pauses, once it is asked to: nothing is sent before that is known, or after it. */
+  private pausing: Promise<boolean> | undefined;
+
+  constructor(options: WebhookMemberOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Resolves when the group has ended here and all that was under way is answered for: who joins then sends nothing a
+   * second time. Rejects as `Consumers.join`. `isCurrent`: the group has not changed before it was joined.
+   */
+  async run(consumers: Pick<Consumers, 'join'>, isCurrent: () => boolean): Promise<void> {
+    let end: () => void = () => undefined;
+    const ended = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    const seat = await consumers.join(this.options.group.name, {
+      address: 'webhook',
+      deliver: (deliveries) => {
+        for (const delivery of deliveries) this.begin(seat, delivery);
+        return undefined;
+      },
+      ended: ({ code }) => {
+        if (LOST.has(code)) this.lost.abort();
+        end();
+      },
+    });
+    if (!isCurrent()) {
+      seat.leave();
+      return;
+    }
+    seat.grant(LIMITS.webhookEvents);
+    await ended;
+    await Promise.all(this.underWay);
+  }
+
+  private begin(seat: Seat, delivery: Delivery): void {
+    const delivering = this.deliver(seat, delivery);
+    this.underWay.add(delivering);
+    void delivering.then(() => this.underWay.delete(delivering));
+  }
+
+  /** Never rejects. */
+  private async deliver(seat: Seat, { id, attempt: number, event }: Delivery): Promise<void> {
+    if ((await this.pausing) === true) return;
+    const { webhook } = this.options.group;
+    const request = { webhook, event: eventToJson(event), source: this.options.source };
+    const { attempt, retryAfterMs = 0 } = await attemptTo(this.options, request, number, this.lost.signal);
+    const isTaken = attempt.status >= 200 && attempt.status < 300;
+    const report: AttemptReport = { attempt, pausedFor: isTaken ? undefined : this.pauseReason(attempt) };
+    const settled = this.settle(seat, {
+      acknowledged: isTaken ? [id] : [],
+      refused: isTaken ? [] : [{ id, ...this.refusalOf(attempt, retryAfterMs, report) }],
+      extended: [],
+      report,
+    });
+    if (report.pausedFor !== undefined) this.pausing = settled;
+    await settled;
+    seat.grant(1);
+  }
+
+  /** Whether it is in the log. What the target took is not sent again only because that could not be written down. */
+  private async settle(seat: Seat, settlement: Settlement): Promise<boolean> {
+    while (!this.lost.signal.aborted) {
+      try {
+        await seat.settle(settlement);
+        return true;
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        if (settlement.refused.length > 0 || error.code === 'DELIVERY_EXPIRED') return false;
+        await new Promise<void>((resolve) => {
+          this.options.clock.after(LIMITS.webhookRetryMs, resolve);
+        });
+      }
+    }
+    return false;
+  }
+
+  private pauseReason(attempt: WebhookAttempt): string | undefined {
+    const { webhook, settings } = this.options.group;
+    if (attempt.status === GONE) return `the target has answered ${GONE} to event ${attempt.id}: it wants no more`;
+    if (webhook.onUndeliverable === 'park' || attempt.attempt < settings.maxDeliveries) return undefined;
+    return `event ${attempt.id} was ${inVain(attempt)}`;
+  }
+
+  private refusalOf(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Refusal, 'id'> {
+    const { group, random } = this.options;
+    const { settings } = group;
+    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: inVain(attempt) };
+    const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
+    // Targets that fail together are not asked together again.
+    const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));
+    return { retryMs: Math.ceil(Math.min(PAUSE_MS_MAX, pauseMs)) };
+  }
+}
+
+/** Sends an event once. Never rejects. */
+export async function attemptTo(
+  { transport, clock }: Pick<WebhookMemberOptions, 'transport' | 'clock'>,
+  request: WebhookRequest,
+  attempt: number,
+  signal: AbortSignal,
+): Promise<{ readonly attempt: WebhookAttempt; readonly retryAfterMs?: number | undefined }> {
+  const [atMs, beganMs] = [clock.utcMs(), clock.nowMs()];
+  const { retryAfterMs, status, error, answer } = await transport.post(request, signal);
+  const tookMs = Math.round(clock.nowMs() - beganMs);
+  return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
+}
+
+function inVain({ attempt, status, error }: WebhookAttempt): string {
+  return `sent ${attempt} times in vain; at last: ${error || `status ${status}`}`;
+}

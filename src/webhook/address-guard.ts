@@ -1,0 +1,82 @@
+import { lookup as lookUp } from 'node:dns';
+import { BlockList, isIP, type LookupFunction } from 'node:net';
+
+/** A network, such as 10.0.0.0/8. */
+export interface Network {
+  readonly address: string;
+  readonly prefix: number;
+}
+
+/** What is not on the public internet, by IANA's registries of special addresses. */
+const IPV4 = [
+  '0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24',
+  '192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/4 240.0.0.0/4',
+];
+/** Of IPv6 only this is, but for parts of it: some of them lead to IPv4 addresses, which may be any. */
+const GLOBAL_IPV6 = '2000::/3';
+const IPV6 = ['2001::/23 2001:db8::/32 2002::/16 3fff::/20'];
+
+/** Says which addresses webhooks may reach: those of the public internet, and those of `allowed` networks. */
+export class AddressGuard {
+  private readonly allowed: BlockList;
+  private readonly resolve: typeof lookUp;
+
+  constructor(allowed: readonly Network[], resolve = lookUp) {
+    this.allowed = listOf(allowed);
+    this.resolve = resolve;
+  }
+
+  /** Why an address may not be connected to; undefined where it may. */
+  refusalOf(address: string): string | undefined {
+    if (isPublic(address) || isIn(this.allowed, address)) return undefined;
+    return `${address} is no public address; --webhook-allow ${address} lets webhooks go there`;
+  }
+
+  /** In place of `dns.lookup`: what it returns is connected to, so that a name can't lead elsewhere in between. */
+  readonly lookup: LookupFunction = (hostname, options, onResult) => {
+    this.resolve(hostname, { ...options, all: true }, (error, addresses) => {
+      if (error !== null) {
+        onResult(error, '');
+        return;
+      }
+      const open = addresses.filter(({ address }) => this.refusalOf(address) === undefined);
+      const [first] = open;
+      if (first === undefined) {
+        const refusals = addresses.map(({ address }) => this.refusalOf(address));
+        onResult(new Error(`${hostname}: ${refusals[0] ?? 'it has no address'}`), '');
+      } else if (options.all === true) onResult(null, open);
+      else onResult(null, first.address, first.family);
+    });
+  };
+}
+
+/** Throws an Error that says what is wrong. A single address is a network of its own. */
+export function parseNetwork(text: string): Network {
+  const [, address = '', length] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const family = isIP(address);
+  const bits = family === 4 ? 32 : 128;
+  const prefix = Number(length ?? bits);
+  if (family !== 0 && prefix <= bits) return { address, prefix };
+  throw new Error(`${JSON.stringify(text)} is no network, such as 10.0.0.0/8 or fd00::/8, and no address`);
+}
+
+function isPublic(address: string): boolean {
+  return isIP(address) === 4 ? !isIn(SPECIAL, address) : isIn(GLOBAL, address) && !isIn(SPECIAL, address);
+}
+
+function listOf(networks: readonly Network[]): BlockList {
+  const list = new BlockList();
+  for (const { address, prefix } of networks) list.addSubnet(address, prefix, familyOf(address));
+  return list;
+}
+
+function isIn(list: BlockList, address: string): boolean {
+  return list.check(address, familyOf(address));
+}
+
+function familyOf(address: string): 'ipv4' | 'ipv6' {
+  return isIP(address) === 6 ? 'ipv6' : 'ipv4';
+}
+
+const SPECIAL = listOf([...IPV4, ...IPV6].flatMap((line) => line.split(' ')).map(parseNetwork));
+const GLOBAL = listOf([parseNetwork(GLOBAL_IPV6)]);

@@ -1,0 +1,3 @@
+export { AddressGuard, type Network, parseNetwork } from './address-guard.js';
+export { checkSecret, newSecret } from './signature.js';
+export { WebhookSender } from './webhook-sender.js';

@@ -1,0 +1,191 @@
+import { setMaxListeners } from 'node:events';
+import http, { type ClientRequest, type IncomingMessage } from 'node:http';
+import https from 'node:https';
+import { isIP } from 'node:net';
+import { LIMITS, messageOf } from '../base/index.js';
+import { excerpt, shorten } from '../event/index.js';
+import { Semaphore } from '../group/index.js';
+import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/index.js';
+import { cloudEventToJson } from '../wire/index.js';
+import type { AddressGuard } from './address-guard.js';
+import { signatures } from './signature.js';
+
+export interface WebhookSenderOptions {
+  readonly guard: AddressGuard;
+  /** Names this program to the targets. */
+  readonly userAgent: string;
+}
+
+interface Post {
+  readonly headers: Readonly<Record<string, string | number>>;
+  readonly text: string;
+}
+
+interface Answer extends WebhookAnswer {
+  /** Where to ask instead, as the target says. */
+  readonly location?: string | undefined;
+}
+
+interface Exchange {
+  readonly request: ClientRequest;
+  /** Its begin has come. */
+  readonly response: IncomingMessage;
+}
+
+/** Those that leave the method as it is. */
+const REDIRECTS: readonly number[] = [307, 308];
+
+/** Sends events over HTTP as Standard Webhooks has it, from this node. */
+export class WebhookSender implements WebhookTransport {
+  private readonly options: WebhookSenderOptions;
+  private readonly underWay = new Semaphore(LIMITS.webhookRequests);
+  /** Connections are kept for the next event: the guard has seen where they lead. */
+  private readonly agents = {
+    http: new http.Agent({ keepAlive: true, timeout: LIMITS.webhookIdleMs }),
+    https: new https.Agent({ keepAlive: true, timeout: LIMITS.webhookIdleMs }),
+  };
+
+  constructor(options: WebhookSenderOptions) {
+    this.options = options;
+  }
+
+  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
+    return this.underWay.run(async () => {
+      const { timeoutMs } = request.webhook;
+      const ending = new AbortController();
+      const end = (): void => ending.abort(new Error('it was given up'));
+      const timer = setTimeout(() => ending.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+      // AbortSignal.any would leave something of each request with a signal that outlives them all.
+      setMaxListeners(0, signal);
+      signal.addEventListener('abort', end);
+      if (signal.aborted) end();
+      try {
+        return await this.follow(request, ending.signal);
+      } catch (error) {
+        return { status: 0, error: reasonOf(ending.signal.aborted ? ending.signal.reason : error), answer: '' };
+      } finally {
+        clearTimeout(timer);
+        signal.removeEventListener('abort', end);
+      }
+    });
+  }
+
+  private async follow(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
+    const { webhook } = request;
+    const post = this.signed(request);
+    let url = new URL(webhook.url);
+    for (let redirects = 0; ; redirects++) {
+      const { location, ...answer } = await this.send(url, post, signal);
+      if (location === undefined) return answer;
+      const target = `it leads to ${excerpt(location)}`;
+      if (!REDIRECTS.includes(answer.status) || redirects >= webhook.maxRedirects)
+        return { ...answer, error: `${target}, where this webhook does not follow` };
+      const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined;
+      // What was encrypted stays so.
+      if (next === undefined || (next.protocol !== url.protocol && next.protocol !== 'https:'))
+        return { ...answer, error: `${target}, where no webhook may go` };
+      url = next;
+    }
+  }
+
+  private signed({ event, webhook, source }: WebhookRequest): Post {
+    const isCloudEvent = webhook.format === 'cloudevents';
+    const text = isCloudEvent ? cloudEventToJson(event, source) : JSON.stringify(event);
+    const nowMs = Date.now();
+    const secrets = webhook.secrets.filter(({ untilMs = Number.POSITIVE_INFINITY }) => untilMs > nowMs);
+    const timestamp = Math.floor(nowMs / 1000);
+    const headers = {
+      'content-type': isCloudEvent ? 'application/cloudevents+json' : 'application/json',
+      'content-length': Buffer.byteLength(text),
+      'accept-encoding': 'identity',
+      'user-agent': this.options.userAgent,
+      'webhook-id': event.id,
+      'webhook-timestamp': timestamp,
+      'webhook-signature': signatures(
+        secrets.map(({ secret }) => secret),
+        event.id,
+        timestamp,
+        text,
+      ),
+    };
+    return { headers, text };
+  }
+
+  private async send(url: URL, post: Post, signal: AbortSignal): Promise<Answer> {
+    const host = url.hostname.replace(/^\[|\]$/g, '');
+    // An address is connected to without a look-up.
+    const refusal = isIP(host) === 0 ? undefined : this.options.guard.refusalOf(host);
+    if (refusal !== undefined) throw new Error(refusal);
+    const exchange = await this.exchange(url, post, signal);
+    const { statusCode: status = 0, headers: said } = exchange.response;
+    const isRedirect = status >= 300 && status < 400;
+    return {
+      status,
+      error: '',
+      answer: await beginOf(exchange),
+      retryAfterMs: retryAfterMs(said['retry-after']),
+      location: isRedirect ? said.location : undefined,
+    };
+  }
+
+  private async exchange(url: URL, post: Post, signal: AbortSignal, isNew = false): Promise<Exchange> {
+    const [{ request }, agent] = url.protocol === 'https:' ? [https, this.agents.https] : [http, this.agents.http];
+    const { lookup } = this.options.guard;
+    const { headers, text } = post;
+    const sent = request(url, { method: 'POST', headers, agent: isNew ? false : agent, lookup, signal });
+    const answered = answerTo(sent);
+    sent.end(text);
+    try {
+      return { request: sent, response: await answered };
+    } catch (error) {
+      // The target may have closed a kept connection just when this was sent.
+      if (!sent.reusedSocket || signal.aborted) throw error;
+      return await this.exchange(url, post, signal, true);
+    }
+  }
+}
+
+function answerTo(request: ClientRequest): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    request.once('response', resolve);
+    // Also later: the target may close before it has read all.
+    request.on('error', reject);
+    request.once('close', () => reject(new Error('the target has closed the connection without an answer')));
+  });
+}
+
+/** Its status counts, however much of the rest comes. */
+async function beginOf({ request, response }: Exchange): Promise<string> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  const timer = setTimeout(() => response.destroy(), LIMITS.webhookAnswerMs);
+  try {
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      bytes += chunk.byteLength;
+      if (bytes >= LIMITS.webhookAnswerBytes) break;
+    }
+  } catch {
+    // What has come is all there is.
+  } finally {
+    clearTimeout(timer);
+    // Of a target that answers before it has read all, the connection can't be used again.
+    if (!response.complete || !request.writableFinished) request.destroy();
+  }
+  const text = Buffer.concat(chunks).subarray(0, LIMITS.webhookAnswerBytes).toString('utf8');
+  // What nobody can read would take six times its bytes in each checkpoint.
+  return text.replace(/[^\P{Cc}\t\r\n]|\ufffd/gu, '?');
+}
+
+/** Seconds, or a date. */
+function retryAfterMs(header: string | undefined): number | undefined {
+  if (header === undefined) return undefined;
+  const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - Date.now();
+  return Number.isNaN(ms) ? undefined : Math.max(0, ms);
+}
+
+/** Where several addresses of a host were tried, there is an error of each and no message. */
+function reasonOf(error: unknown): string {
+  const first = error instanceof AggregateError ? error.errors[0] : error;
+  return shorten(messageOf(first), LIMITS.webhookErrorLength);
+}

@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CallLimit } from '../../src/base/index.js';
+
+class Connection {
+  isOpen = true;
+
+  destroy(): void {
+    this.isOpen = false;
+  }
+}
+
+test('the connection with most calls gets no further one, and makes way for another', () => {
+  const limit = new CallLimit<Connection>(5);
+  const [busy, other, third] = [new Connection(), new Connection(), new Connection()];
+  assert.deepEqual(
+    [busy, busy, busy, other, other].map((connection) => limit.begin(connection)),
+    [true, true, true, true, true],
+  );
+  assert.equal(limit.begin(busy), false);
+  assert.equal(limit.end(busy), false, 'it has others');
+  assert.equal(busy.isOpen, true);
+
+  assert.equal(limit.begin(third), true);
+  assert.deepEqual([busy.isOpen, other.isOpen], [false, true]);
+  // The ends of its calls are told later, and were counted.
+  for (let call = 0; call < 3; call++) assert.equal(limit.end(busy), false);
+  assert.deepEqual([limit.begin(third), limit.begin(third)], [true, true]);
+  assert.equal(limit.begin(third), false, 'five are under way');
+  limit.closed(third);
+  assert.equal(limit.end(other), false);
+  assert.equal(limit.end(other), true);
+});

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { formatRateLimit, LIMITS, parseRateLimits, present, RateMeter } from '../../src/base/index.js';
+
+/** One caller with these limits, and a clock. */
+function caller(...texts: readonly string[]): (cost: number, atMs: number) => number {
+  const meter = new RateMeter();
+  const allotments = parseRateLimits(texts).map((limit) => ({ name: 'ann', limit }));
+  return (cost, atMs) => meter.take(allotments, cost, atMs)?.waitMs ?? 0;
+}
+
+test('a limit is a kind of call, a number and a time, and may be for all callers', () => {
+  const limits = parseRateLimits(['append=10000/s,1000000/s:global', 'read=600/m', '9000/h']);
+  assert.deepEqual(limits, [
+    { action: 'append', amount: 10_000, per: 's' },
+    { action: 'append', amount: 1_000_000, per: 's', isGlobal: true },
+    { action: 'read', amount: 600, per: 'm' },
+    { action: 'read', amount: 9000, per: 'h' },
+  ]);
+  assert.deepEqual(parseRateLimits(limits.map(formatRateLimit)), limits);
+  for (const wrong of ['', '10/s', 'append', 'append=0/s', 'append=1/d', 'write=1/s', 'append=1/s:all', 'append=1.5/s'])
+    assert.throws(() => parseRateLimits([wrong]), { message: /is no limit such as append=10000\/s.*monitor$/ }, wrong);
+});
+
+test('what a limit allows can be had at once, and comes back at its pace', () => {
+  const take = caller('append=100/s');
+  assert.equal(take(60, 0), 0);
+  assert.equal(take(40, 0), 0);
+  assert.equal(take(50, 0), 500);
+  assert.equal(take(50, 499), LIMITS.rateLimitWaitMsMin, 'who is told to wait has some of it at once then');
+  assert.equal(take(50, 500), 0);
+  assert.equal(take(100, 10_000), 0, 'no more is saved than the limit allows at once');
+  assert.equal(take(1, 10_000), LIMITS.rateLimitWaitMsMin);
+});
+
+test('what is larger than all that a limit allows waits for all of it, and is paid off', () => {
+  const take = caller('append=10/s');
+  assert.equal(take(1, 0), 0);
+  assert.equal(take(30, 0), LIMITS.rateLimitWaitMsMin);
+  assert.equal(take(30, 100), 0);
+  assert.equal(take(1, 100), 2100);
+  assert.equal(take(1, 2200), 0);
+});
+
+test('of several limits each holds, and a refusal takes from none', () => {
+  const take = caller('read=10/s,20/m');
+  assert.equal(take(10, 0), 0);
+  assert.equal(take(10, 1000), 0);
+  assert.equal(take(1, 2000), 1000, 'a call comes back every three seconds');
+});
+
+test('callers do not share a limit, and what a node remembers of them is bounded', () => {
+  const meter = new RateMeter();
+  const limit = present(parseRateLimits(['read=1/h'])[0], 'it is one');
+  const take = (name: string): boolean => meter.take([{ name, limit }], 1, 0) === undefined;
+  assert.deepEqual([take('ann'), take('ann'), take('bob')], [true, false, true]);
+  for (let other = 0; other < LIMITS.rateBuckets; other++) assert.ok(take(`caller ${other}`));
+  assert.equal(meter.size, LIMITS.rateBuckets);
+  assert.ok(take('ann'), 'who was there longest ago is as new');
+});

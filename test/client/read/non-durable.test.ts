@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { EventRead } from '../../../src/client/read/event-read.js';
+
+test('what is not stored has no id, moves no position, and comes with the number of those that were dropped', () => {
+  const dropped: number[] = [];
+  const read = new EventRead('s', {
+    tail: true,
+    nonDurable: true,
+    limit: 1,
+    onDropped: (count) => dropped.push(count),
+  });
+  const event = { id: '', parentId: '', timestampMs: 0, type: '', contentType: '', metadata: new Map() };
+  const events = [{ ...event, namespace: '/a', data: Buffer.from('x') }];
+  const taken = read.take({ content: { $case: 'nonDurable', value: { events, dropped: 3 } } }, 'a:1');
+  assert.deepEqual(JSON.parse(JSON.stringify(taken)), [
+    { durable: false, namespace: '/a', timestamp: '1970-01-01T00:00:00.000Z', data: 'x' },
+  ]);
+  assert.deepEqual([taken?.[0]?.id, taken?.[0]?.durable, dropped], ['', false, [3]]);
+  assert.deepEqual([read.complete, read.request().startAfter, read.request().limit], [false, '', 1]);
+});

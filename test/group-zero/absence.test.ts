@@ -1,0 +1,142 @@
+/** Members that are gone for long, or are to lead nothing: what becomes of their replicas, and of what they lead. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, groupId } from '../../src/base/index.js';
+import type { Cluster } from '../../src/cluster/index.js';
+import { type CatalogueEntry, clusterCommand } from '../../src/machine/cluster/index.js';
+import { fateOf, memberOf } from '../support/group-parts.js';
+import { batch, TestCluster } from '../support/test-cluster.js';
+
+const REPLACE_AFTER_MS = 20_000;
+const STREAMS = 4;
+
+/** Four members, and four streams on three of them each, with an event in each. */
+async function begun(replaceAfterMs?: number): Promise<TestCluster> {
+  const cluster = new TestCluster({
+    founders: [1, 2, 3, 4],
+    reconciles: true,
+    ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
+  });
+  await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster)?.state.clusterId !== undefined);
+  for (let made = 0; made < STREAMS; made++)
+    await done(
+      cluster,
+      leaderOf(cluster)?.createStream({ name: `s${made}`, incarnation: 'b'.repeat(32), replicas: 3, away: [] }),
+    );
+  await isInPlace(cluster);
+  for (const { group, placement } of placedIn(cluster))
+    await done(cluster, cluster.stream(placement?.leader ?? 0, group).submit(batch()));
+  return cluster;
+}
+
+/** Time passes only while somebody lets it. */
+async function done(cluster: TestCluster, work: Promise<unknown> | undefined): Promise<void> {
+  const fate = fateOf(work ?? assert.fail());
+  await cluster.advanceUntil('it is done', 5000, () => fate.state !== 'pending');
+  assert.equal(fate.state, 'resolved', fate.code);
+}
+
+function leaderOf({ nodes }: TestCluster): Cluster | undefined {
+  const clusters = [...nodes.values()].map(({ cluster }) => cluster);
+  return clusters
+    .filter(({ group, state }) => group.role === 'leader' && state.clusterId !== '')
+    .sort((a, b) => b.group.term - a.group.term)[0];
+}
+
+const placedIn = (cluster: TestCluster): readonly CatalogueEntry[] =>
+  leaderOf(cluster)?.state.streams.filter(({ placement }) => placement !== undefined) ?? [];
+
+const heldBy = (cluster: TestCluster, actor: number): number =>
+  placedIn(cluster).filter(({ placement }) => placement?.replicas.includes(actorId(actor))).length;
+
+/** Waits until the running nodes have the replicas of the catalogue, and no others, and lead what they are to lead. */
+async function isInPlace(cluster: TestCluster): Promise<void> {
+  await cluster.advanceUntil('all streams are in their place', 60_000, () =>
+    placedIn(cluster).every(({ group, placement }) =>
+      [...cluster.nodes.values()].every(({ actor, groups, storage }) => {
+        const isHere = placement?.replicas.includes(actor) === true;
+        const hosted = groups.group(group);
+        if (!isHere) return !storage.groups().includes(group);
+        return hosted?.leader === placement?.leader && hosted?.membership.voters.join() === placement?.replicas.join();
+      }),
+    ),
+  );
+}
+
+test('a member that is gone for long is replaced, and takes its share when it is back', async () => {
+  const cluster = await begun(REPLACE_AFTER_MS);
+  const gone = [1, 2, 3, 4].find((actor) => actor !== leaderOf(cluster)?.group.self) ?? assert.fail();
+  cluster.crash(gone, 'refused');
+  await cluster.advance(REPLACE_AFTER_MS - 2000);
+  assert.equal(heldBy(cluster, gone), 3, 'it may come back in time');
+  await cluster.advance(4000);
+  assert.equal(heldBy(cluster, gone), 0);
+  await isInPlace(cluster);
+  for (const { group } of placedIn(cluster))
+    for (const actor of cluster.nodes.keys())
+      assert.equal(cluster.stream(actor, group).state.nextCounter, 2, 'the copy has the event');
+  assert.equal(leaderOf(cluster)?.state.members.length, 4, 'it stays a member');
+
+  cluster.start(gone);
+  await cluster.advanceUntil('it is back', 5000, () => heldBy(cluster, gone) === 3);
+  await isInPlace(cluster);
+  for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);
+});
+
+test('each leader counts anew for how long a member is gone', async () => {
+  const cluster = await begun(REPLACE_AFTER_MS);
+  const leader = leaderOf(cluster) ?? assert.fail();
+  const [gone = 0, next = 0] = [1, 2, 3, 4].filter((actor) => actor !== leader.group.self);
+  cluster.crash(gone, 'refused');
+  await cluster.advance(REPLACE_AFTER_MS - 5000);
+  void leader.group.handOver(1000, actorId(next));
+  await cluster.advance(REPLACE_AFTER_MS - 5000);
+  assert.equal(leaderOf(cluster)?.group.self, next);
+  assert.equal(heldBy(cluster, gone), 3);
+  await cluster.advance(8000);
+  assert.equal(heldBy(cluster, gone), 0);
+});
+
+test('a member that was away and leads the cluster by now is there again', async () => {
+  const cluster = await begun();
+  const { group } = leaderOf(cluster) ?? assert.fail();
+  const { instance } = memberOf(group.self);
+  await done(
+    cluster,
+    group.execute(clusterCommand('member-away', group.self, { actor: group.self, instance, isAway: true })),
+  );
+  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, group.self) === 3);
+  assert.ok(leaderOf(cluster)?.state.members.every(({ isAway }) => isAway !== true));
+});
+
+test('nobody is replaced where that is turned off', async () => {
+  const cluster = await begun();
+  const gone = [1, 2, 3, 4].find((actor) => actor !== leaderOf(cluster)?.group.self) ?? assert.fail();
+  cluster.crash(gone, 'refused');
+  await cluster.advance(2 * REPLACE_AFTER_MS);
+  assert.equal(heldBy(cluster, gone), 3);
+});
+
+test('a drained member leads nothing, and hands over what it wins, until its drain is ended', async () => {
+  const cluster = await begun();
+  const ledBy = (actor: number): number[] =>
+    [...cluster.node(actor).groups.all].filter(({ role }) => role === 'leader').map(({ id }) => id);
+  const leader = leaderOf(cluster) ?? assert.fail();
+  const drained = leader.group.self;
+  const { instance } = memberOf(drained);
+  await done(cluster, leader.drain({ actor: drained, instance, isDrained: true }));
+  await cluster.advanceUntil('it leads nothing', 3000, () => ledBy(drained).length === 0);
+  await isInPlace(cluster);
+
+  // It stands for election where the leader has died, and wins: the stream must not wait for another.
+  const before = cluster.stream(drained).group.leader ?? assert.fail();
+  cluster.crash(before, 'refused');
+  await cluster.elect(drained);
+  await cluster.advanceUntil('it has handed over', 3000, () => ledBy(drained).length === 0);
+  cluster.start(before);
+  await isInPlace(cluster);
+
+  await done(cluster, leaderOf(cluster)?.drain({ actor: drained, instance, isDrained: false }));
+  await isInPlace(cluster);
+  assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'its share');
+});

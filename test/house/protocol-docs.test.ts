@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { PROTOCOL_DOCS, protocolDocs } from '../../scripts/protocol-docs.js';
+
+test('docs/protocol.html says what the files in proto/ say (npm run docs writes it)', () => {
+  const page = readFileSync(PROTOCOL_DOCS, 'utf8');
+  assert.equal(page, protocolDocs());
+  for (const [, name = ''] of page.matchAll(/href="#([^"]+)"/g)) assert.ok(page.includes(`id="${name}"`), name);
+  assert.match(page, /Appends one batch, whole or not at all\./);
+});
+
+test('every file of the protocol names its package for Go', () => {
+  const folder = new URL('../../proto/flotilla/v1/', import.meta.url);
+  for (const name of readdirSync(folder))
+    assert.match(readFileSync(new URL(name, folder), 'utf8'), /^option go_package = /m, name);
+});

@@ -1,0 +1,158 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { afterEach, describe, it } from 'node:test';
+import zlib, { gunzipSync, gzipSync } from 'node:zlib';
+import { actorId, counter, LIMITS } from '../../src/base/index.js';
+import type { Event, NewEvent } from '../../src/event/index.js';
+import type { EventUseCases, NewBatch, Receipt } from '../../src/service/index.js';
+import { HttpApis } from '../support/http-api.js';
+
+const apis = new HttpApis();
+afterEach(() => apis.close());
+
+const MIB = 2 ** 20;
+const id = { counter: counter(1), actor: actorId(1) };
+const RECEIPT: Receipt = { firstId: id, lastId: id, count: 1, term: 1, logIndex: 1, incarnation: 'i', deadLetters: [] };
+
+const EVENT: Event = {
+  id,
+  ...{ namespace: '/a', timestampMs: 0, data: Buffer.from('x'.repeat(1000)), parentId: undefined },
+  ...{ type: undefined, contentType: undefined, metadata: undefined },
+};
+
+const eventsOf = ({ content }: NewBatch): readonly NewEvent[] => (content.kind === 'events' ? content.events : []);
+
+/** Takes what is appended in one batch or in many, and says where. */
+async function taking(taken: string[]): Promise<string> {
+  const append: EventUseCases['append'] = async (_, batch) => {
+    taken.push(...eventsOf(batch).map(({ namespace }) => namespace));
+    return RECEIPT;
+  };
+  const produce: EventUseCases['produce'] = async (_, { receive, answer }) => {
+    await receive(async ({ requestId, batch }) => {
+      if (batch instanceof Error) throw batch;
+      taken.push(...eventsOf(batch).map(({ namespace }) => namespace));
+      await answer({ kind: 'receipt', requestId, receipt: RECEIPT });
+    });
+  };
+  return `http://${await apis.serve({ events: { append, produce } })}/v1/streams/s/events`;
+}
+
+const post = (url: string, body: Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}): Promise<Response> =>
+  fetch(url, {
+    method: 'POST',
+    body,
+    headers: { 'content-type': 'application/x-ndjson', 'content-encoding': 'gzip', ...headers },
+  });
+
+/** An answer as it comes: fetch() would decompress it. */
+async function raw(url: string, headers: Record<string, string>): Promise<[IncomingMessage, Buffer]> {
+  const [response]: [IncomingMessage] = (await once(get(url, { headers }), 'response')) as [IncomingMessage];
+  return [response, Buffer.concat(await response.toArray())];
+}
+
+/** It has many parts that are the same: so it takes little time to make. */
+function bombOf(megabytes: number, byte: string): Buffer<ArrayBuffer> {
+  const part = gzipSync(Buffer.alloc(16 * MIB, byte));
+  return Buffer.concat(Array.from({ length: megabytes / 16 }, () => part));
+}
+
+describe('compression over HTTP', () => {
+  it('bodies may be compressed, of one batch and of many', async () => {
+    const taken: string[] = [];
+    const url = await taking(taken);
+    assert.equal((await post(url, gzipSync('{"namespace":"/a"}\n{"namespace":"/b"}'))).status, 201);
+    const lines = await post(`${url}?atomic=false`, gzipSync('{"namespace":"/c"}\n\n{"namespace":"/d"}'));
+    assert.match(await lines.text(), /^\{"line":1,"id".*\n\{"line":3,"id".*\n$/);
+    const cloudEvent = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/e', 'ce-type': 't' };
+    assert.equal((await post(url, gzipSync('data'), cloudEvent)).status, 201);
+    assert.deepEqual(taken, ['/a', '/b', '/c', '/d', '/e']);
+  });
+
+  it('zstd is taken where this Node.js has it', async () => {
+    const taken: string[] = [];
+    const url = await taking(taken);
+    const { zstdCompressSync } = zlib as { zstdCompressSync?: (text: string) => Buffer<ArrayBuffer> };
+    const body = zstdCompressSync?.('{"namespace":"/a"}') ?? Buffer.from('{"namespace":"/a"}');
+    const answer = await post(url, body, { 'content-encoding': 'zstd' });
+    if (zstdCompressSync !== undefined) assert.deepEqual([answer.status, taken], [201, ['/a']]);
+    else assert.match(await answer.text(), /content-encoding: it must be gzip, or left out/);
+  });
+
+  it('what is not compressed as it says, or is cut short, is refused', async () => {
+    const taken: string[] = [];
+    const url = await taking(taken);
+    const whole = gzipSync('{"namespace":"/a"}');
+    for (const [body, encoding, detail] of [
+      [Buffer.from('{"namespace":"/a"}'), 'gzip', /not what its content-encoding says/],
+      [whole.subarray(0, -9), 'gzip', /not what its content-encoding says/],
+      [whole, 'gzip, gzip', /content-encoding: it must be gzip/],
+      [whole, 'constructor', /content-encoding: it must be gzip/],
+    ] as const) {
+      const answer = await post(url, body, { 'content-encoding': encoding });
+      assert.deepEqual([answer.status, detail.test(await answer.text())], [400, true]);
+    }
+    assert.deepEqual(taken, []);
+    assert.deepEqual(apis.defects, []);
+  });
+
+  it('a small body that inflates to gigabytes is refused before it is held', async () => {
+    const url = await taking([]);
+    const bomb = bombOf(2048, ' ');
+    assert.ok(bomb.byteLength < LIMITS.httpBatchBytes);
+    const beforeKiB = process.resourceUsage().maxRSS;
+    const bodies = Array.from({ length: 20 }, () => post(url, bomb, { 'content-type': 'application/json' }));
+    for (const answer of await Promise.all(bodies)) assert.equal(answer.status, 413);
+    const takenMiB = (process.resourceUsage().maxRSS - beforeKiB) / 1024;
+    assert.ok(takenMiB < 200, `${takenMiB} MiB`);
+  });
+
+  it('blank lines without end hold no memory, and no attention', async () => {
+    const taken: string[] = [];
+    const url = await taking(taken);
+    const blank = bombOf((4 * LIMITS.httpBodiesBytes) / MIB, '\n');
+    const answer = await post(`${url}?atomic=false`, Buffer.concat([blank, gzipSync('{"namespace":"/a"}')]));
+    assert.match(await answer.text(), /^\{"line":134217729,"id"/);
+    assert.deepEqual(taken, ['/a']);
+  });
+
+  it('answers are compressed for those who take that, but no event streams, and nothing small', async () => {
+    const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
+      for (let at = 0; at < 100; at++)
+        await sink.send({ kind: 'events', events: Array.from({ length: 10 }, () => EVENT) });
+    };
+    const address = `http://${await apis.serve({ events: { readInto } })}`;
+    const page = `${address}/v1/streams/s/events`;
+    const [, plain] = await raw(page, {});
+    for (const [url, accepted, encoding] of [
+      [page, 'br, gzip', 'gzip'],
+      [page, 'gzip;q=0.5', 'gzip'],
+      [page, 'gzip;q=0, br', undefined],
+      [`${address}/v1/openapi.json`, 'gzip', 'gzip'],
+      [`${address}/livez`, 'gzip', undefined],
+    ] as const) {
+      const [{ headers }, body] = await raw(url, { 'accept-encoding': accepted });
+      assert.equal(headers['content-encoding'], encoding, accepted);
+      if (url === page) assert.ok((encoding === undefined ? body : gunzipSync(body)).equals(plain));
+      if (encoding !== undefined) assert.ok(body.byteLength < plain.byteLength / 5);
+    }
+    const [{ headers }] = await raw(page, { 'accept-encoding': 'gzip', accept: 'text/event-stream' });
+    assert.equal(headers['content-encoding'], undefined);
+  });
+
+  it('a compressed answer that breaks off is seen not to be whole', async () => {
+    const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
+      // More than the compressor keeps to itself.
+      const data = randomBytes(MIB);
+      let isTaken: Promise<void> | undefined;
+      while (isTaken === undefined) isTaken = sink.send({ kind: 'events', events: [{ ...EVENT, data }] });
+      await isTaken;
+      throw new Error('broken');
+    };
+    const response = await fetch(`http://${await apis.serve({ events: { readInto } })}/v1/streams/s/events`);
+    assert.equal(response.headers.get('content-encoding'), 'gzip');
+    await assert.rejects(response.text());
+  });
+});

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { type ErrorCode, FlotillaError } from '../../src/base/index.js';
+import type { EventUseCases } from '../../src/service/index.js';
+import { HttpApis } from '../support/http-api.js';
+
+const apis = new HttpApis();
+afterEach(() => apis.close());
+
+async function answerAt(code: ErrorCode, headers: Record<string, string>): Promise<string> {
+  const address = await apis.serve({ events: { readInto: () => Promise.reject(new FlotillaError(code, 'why')) } });
+  const url = `http://${address}/v1/streams/s/events`;
+  const response = await fetch(url, { headers: { accept: 'text/event-stream', ...headers } });
+  return `${response.status} ${await response.text()}`;
+}
+
+test('an EventSource is told to come again where a failure passes, and is refused where it is final', async () => {
+  assert.match(await answerAt('NO_LEADER', { 'last-event-id': '1.1' }), /^200 retry: 1000\n: .*"NO_LEADER".*\n\n$/);
+  assert.match(await answerAt('NOT_READY', { 'cache-control': 'no-cache' }), /^200 retry/);
+  assert.match(await answerAt('NOT_FOUND', { 'last-event-id': '1.1' }), /^404 /);
+  assert.match(await answerAt('NO_LEADER', {}), /^503 /);
+});
+
+test('an EventSource that began from now on an empty stream goes on at its beginning', async () => {
+  const asked: unknown[] = [];
+  const readInto: EventUseCases['readInto'] = async (_, { fromNow, startAfter }, sink) => {
+    asked.push([fromNow, startAfter]);
+    await sink.send({ kind: 'started', incarnation: 'i', endId: undefined, confirmed: true });
+  };
+  const url = `http://${await apis.serve({ events: { readInto } })}/v1/streams/s/events?fromNow=true`;
+  const headers = { accept: 'text/event-stream' };
+  assert.equal(await (await fetch(url, { headers })).text(), 'id: 0\n\n');
+  await (await fetch(url, { headers: { ...headers, 'last-event-id': '0' } })).text();
+  assert.deepEqual(asked.at(-1), [false, '']);
+});

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import { type JsonCutter, LineCutter, ValueCutter } from '../../src/http/json-texts.js';
+
+/** The texts of a body that comes in pieces of this size. */
+function textsOf(cutter: JsonCutter, body: string, size = Number.POSITIVE_INFINITY): string[] {
+  const bytes = Buffer.from(body);
+  const texts: string[] = [];
+  let taken = 0;
+  for (let at = 0; at < bytes.length; at += size)
+    for (const { text, bytes: length } of cutter.take(bytes.subarray(at, at + size))) {
+      texts.push(text);
+      taken += length;
+    }
+  for (const { text } of cutter.end()) texts.push(text);
+  assert.ok(taken <= bytes.length, 'more was given back than was taken');
+  return texts;
+}
+
+const refusal = (pattern: RegExp) => (error: unknown) => error instanceof FlotillaError && pattern.test(error.message);
+
+describe('JSON texts of a body', () => {
+  it('an array is cut between its elements, wherever the pieces of the body end', () => {
+    const elements = [{ a: '],["\\"\\\\' }, [1, [2, {}]], 'é\\', 7, {}, { b: { c: ['}'] } }];
+    for (const body of [JSON.stringify(elements), ` ${JSON.stringify(elements, undefined, 2)}\r\n `])
+      for (const size of [1, 2, 3, 7, 1000])
+        assert.deepEqual(
+          textsOf(new ValueCutter(), body, size).map((text) => JSON.parse(text)),
+          elements,
+        );
+  });
+
+  it('a piece that ends behind a backslash changes nothing for later strings', () => {
+    const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ']', '\n', 'a') });
+    fc.assert(
+      fc.property(fc.array(text), fc.integer({ min: 1, max: 20 }), (elements, size) => {
+        const texts = textsOf(new ValueCutter(), JSON.stringify(elements), size);
+        assert.deepEqual(
+          texts.map((each) => JSON.parse(each)),
+          elements,
+        );
+      }),
+      { numRuns: 1000, examples: [[['abcdef\n', '', 'a'], 9]] },
+    );
+  });
+
+  it('one value is one text, and an empty array none', () => {
+    assert.deepEqual(textsOf(new ValueCutter(), ' {"a":[1,2]} ', 2), [' {"a":[1,2]} ']);
+    assert.deepEqual(textsOf(new ValueCutter(), ' [ ] '), []);
+  });
+
+  it('what is no JSON is refused, or left to JSON.parse', () => {
+    for (const body of ['[1,]', '[1 2]', '[{"a":1]]', '{} {}', '', ' ', '[,1]', '["a""b"]'])
+      assert.throws(() => textsOf(new ValueCutter(), body, 1).map((text) => JSON.parse(text)), SyntaxError, body);
+    assert.throws(() => textsOf(new ValueCutter(), '[1'), refusal(/ends within an array/));
+    assert.throws(() => textsOf(new ValueCutter(), '[1}'), refusal(/brace/));
+    assert.throws(() => textsOf(new ValueCutter(), '[1] 2'), refusal(/something follows/));
+  });
+
+  it('lines are numbered, blank ones as well, and what is blank between them is one text', () => {
+    const cutter = new LineCutter();
+    const found = [
+      ...cutter.take(Buffer.from('{}\n\n \r\n {"a')),
+      ...cutter.take(Buffer.from('":1}')),
+      ...cutter.end(),
+    ];
+    assert.deepEqual(
+      found.map(({ number, text }) => [number, text]),
+      [
+        [1, '{}'],
+        [3, ''],
+        [4, '{"a":1}'],
+      ],
+    );
+  });
+
+  it('a text that is too long, or not UTF-8, is refused', () => {
+    const long = Buffer.alloc(LIMITS.httpEventBytes / 2 + 1, 'x');
+    for (const cutter of [new ValueCutter(), new LineCutter()]) {
+      assert.deepEqual([...cutter.take(long)], []);
+      assert.throws(() => [...cutter.take(long)], refusal(/more than the \d+ bytes/));
+      const other = cutter instanceof LineCutter ? new LineCutter() : new ValueCutter();
+      assert.throws(() => [...other.take(Buffer.from('"\xff"', 'latin1')), ...other.end()], refusal(/UTF-8/));
+    }
+  });
+});

@@ -1,0 +1,90 @@
+/** Requests that a caller sends before it has the answers to earlier ones: RFC 9112, section 9.3.2. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { afterEach, test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import type { EventUseCases } from '../../src/service/index.js';
+import { HttpApis } from '../support/http-api.js';
+import { until } from '../support/until.js';
+
+const apis = new HttpApis();
+afterEach(() => apis.close());
+
+const TAIL = 'GET /v1/streams/s/events HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n';
+const LIVE = 'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n';
+const UPGRADES = {
+  'a websocket':
+    'GET /v1/streams/s/socket HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n' +
+    'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n',
+  'HTTP/2': 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
+};
+
+interface Raw {
+  readonly socket: Socket;
+  readonly heard: () => string;
+}
+
+function send(address: string, text: string): Raw {
+  const [host = '', port = ''] = address.split(':');
+  const socket = connect(Number(port), host);
+  let heard = '';
+  socket.on('data', (bytes) => {
+    heard += String(bytes);
+  });
+  socket.write(text);
+  return { socket, heard: () => heard };
+}
+
+test('they are answered in their order, and those behind one that goes on are given up with it', async () => {
+  const readers: AbortSignal[] = [];
+  const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
+    readers.push(signal);
+    if (!signal.aborted) await once(signal, 'abort');
+  };
+  const { socket, heard } = send(await apis.serve({ events: { readInto } }), `${LIVE}${LIVE}${TAIL}${TAIL}${LIVE}`);
+  await until('two are answered, and the third begins', () => heard().split('{"live":true}').length === 3);
+  await until('one reads', () => readers.length > 0);
+  socket.destroy();
+  await until('nobody reads any more', () => readers.every(({ aborted }) => aborted));
+  assert.equal(readers.length, 1);
+});
+
+for (const [what, upgrade] of Object.entries(UPGRADES))
+  test(`who asks for ${what} before it has its answers is cut, and nobody else`, async () => {
+    const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
+      if (!signal.aborted) await once(signal, 'abort');
+    };
+    const address = await apis.serve({ events: { readInto } });
+    for (const before of [TAIL, LIVE]) {
+      const { socket } = send(address, `${before}${upgrade}`);
+      await once(socket, 'close');
+    }
+    const next = send(address, LIVE);
+    await until('others are answered', () => next.heard().includes('{"live":true}'));
+    next.socket.destroy();
+  });
+
+test('a caller that sends more ahead than anybody needs is cut', async () => {
+  const { socket, heard } = send(await apis.serve({}), TAIL.repeat(LIMITS.httpPipelinedRequests + 1));
+  await once(socket, 'close');
+  assert.equal(heard(), '');
+});
+
+test('many connections together have a bound on what they send ahead, and free it when they close', async () => {
+  const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
+    if (!signal.aborted) await once(signal, 'abort');
+  };
+  const address = await apis.serve({ events: { readInto } });
+  const ahead = 64;
+  const length = LIMITS.httpWaitingRequests / ahead + 1;
+  const sockets = Array.from({ length }, () => send(address, TAIL.repeat(1 + ahead)).socket);
+  await until('one is cut', () => sockets.some(({ destroyed }) => destroyed));
+  for (const socket of sockets) socket.destroy();
+  await until('requests may wait again', async () => {
+    const last = 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n';
+    const { socket, heard } = send(address, LIVE.repeat(2) + last);
+    await once(socket, 'close');
+    return heard().split('{"live":true}').length === 4;
+  });
+});

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { PassThrough } from 'node:stream';
+import { it } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { LIMITS } from '../../src/base/index.js';
+import { BodyMemory } from '../../src/http/body-memory.js';
+import { RequestBody } from '../../src/http/request-body.js';
+import { ReadTurns } from '../../src/stream/index.js';
+
+const PIECE = Buffer.alloc(2 * LIMITS.httpSmallBodyBytes);
+
+/** A body that is being read, and has begun to arrive. */
+async function upload(memory: BodyMemory, principal = 'ann', piece = PIECE) {
+  const sender = Object.assign(new PassThrough(), { headers: {} });
+  const gone = new AbortController();
+  const body = new RequestBody({
+    request: sender as unknown as IncomingMessage,
+    response: {} as ServerResponse,
+    signal: gone.signal,
+    memory,
+    turns: new ReadTurns({ nowMs: () => 0, soon: (run) => setImmediate(run) }),
+  });
+  body.principal = principal;
+  const read = body.bytes().finally(() => body.close());
+  sender.write(piece);
+  await nextTurn();
+  const finish = async (): Promise<void> => {
+    sender.end(piece);
+    assert.equal((await read).byteLength, 2 * piece.byteLength);
+  };
+  return { finish, gone };
+}
+
+it('bodies that have taken all memory between them do not wait for each other', async () => {
+  const memory = new BodyMemory(4 * PIECE.byteLength);
+  const uploads = await Promise.all(Array.from({ length: 8 }, () => upload(memory)));
+  await Promise.all(uploads.map(({ finish }) => finish()));
+});
+
+it('bodies that never end keep out neither small ones nor those of another principal', async () => {
+  const memory = new BodyMemory(1);
+  const stalled = await Promise.all(Array.from({ length: 8 }, () => upload(memory)));
+  await (await upload(memory, 'ann', Buffer.from('small'))).finish();
+  await (await upload(memory, 'bob')).finish();
+  await Promise.all(stalled.map(({ finish }) => finish()));
+});
+
+it('a body that waits for memory in vain gives back no more than it took', async () => {
+  const memory = new BodyMemory(1);
+  const holders = [await upload(memory), await upload(memory)];
+  const waiting = await upload(memory);
+  const refused = assert.rejects(waiting.finish(), { code: 'CANCELLED' });
+  await nextTurn();
+  waiting.gone.abort();
+  await refused;
+  await Promise.all(holders.map(({ finish }) => finish()));
+  const next = memory.open('ann', new AbortController().signal);
+  assert.equal(next.hold(PIECE.byteLength), undefined);
+  assert.notEqual(next.hold(1), undefined);
+});
+
+it('the endless bodies of one principal leave memory to those of others', async () => {
+  const memory = new BodyMemory(4 * PIECE.byteLength);
+  const gone = new AbortController();
+  const take = (principal: string): Promise<void> => memory.open(principal, gone.signal).holdBriefly(PIECE.byteLength);
+  for (const principal of ['ann', 'ann', 'bob']) await take(principal);
+  const refused = assert.rejects(take('ann'), { code: 'CANCELLED' });
+  await take('bob');
+  gone.abort();
+  await refused;
+});

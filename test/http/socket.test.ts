@@ -1,0 +1,221 @@
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { afterEach, describe, it } from 'node:test';
+import { promisify } from 'node:util';
+import { type ClientOptions, WebSocket } from 'ws';
+import { actorId, counter, FlotillaError, unrestricted } from '../../src/base/index.js';
+import type { Event } from '../../src/event/index.js';
+import type { EventUseCases, GroupUseCases, MemberRequest, Receipt } from '../../src/service/index.js';
+import { HttpApis } from '../support/http-api.js';
+import { until } from '../support/until.js';
+
+const apis = new HttpApis();
+afterEach(() => apis.close());
+
+const eventAt = (at: number): Event => ({
+  id: { counter: counter(at), actor: actorId(1) },
+  ...{ namespace: '/a', timestampMs: 0, data: Buffer.from(`${at}`), parentId: undefined },
+  ...{ type: undefined, contentType: undefined, metadata: undefined },
+});
+const id = eventAt(1).id;
+const RECEIPT: Receipt = { firstId: id, lastId: id, count: 1, term: 1, logIndex: 1, incarnation: 'i', deadLetters: [] };
+
+/** Gives these events at once, and then nothing until its caller is gone. */
+const readingOf =
+  (events: readonly Event[]): EventUseCases['readInto'] =>
+  async (_, __, sink, signal) => {
+    await sink.send({ kind: 'started', incarnation: 'i', endId: id, confirmed: true });
+    await sink.send({ kind: 'events', events });
+    await sink.send({ kind: 'caught-up' });
+    if (!signal.aborted) await once(signal, 'abort');
+  };
+
+class Caller {
+  readonly heard: Record<string, unknown>[] = [];
+  readonly socket: WebSocket;
+
+  constructor(address: string, protocols: readonly string[] = [], options: ClientOptions = {}) {
+    this.socket = new WebSocket(`ws://${address}/v1/streams/s/socket`, [...protocols], options);
+    this.socket.on('message', (data) => this.heard.push(JSON.parse(String(data))));
+  }
+
+  async open(): Promise<this> {
+    await once(this.socket, 'open');
+    return this;
+  }
+
+  /** Resolves with what is heard in answer, up to a message of this `op`. */
+  async ask(message: Record<string, unknown>, op: string): Promise<Record<string, unknown>[]> {
+    const from = this.heard.length;
+    this.socket.send(JSON.stringify(message));
+    await until(`an answer: ${op}`, () => this.heard.slice(from).some((each) => each['op'] === op));
+    return this.heard.slice(from);
+  }
+}
+
+describe('websocket', () => {
+  it('publishes, and follows a stream as fast as it is told to', async () => {
+    const append: EventUseCases['append'] = async () => RECEIPT;
+    const address = await apis.serve({ events: { append, readInto: readingOf([1, 2, 3, 4, 5].map(eventAt)) } });
+    const caller = await new Caller(address).open();
+    const [published] = await caller.ask({ op: 'publish', ref: 'p', events: [{ namespace: '/a' }] }, 'published');
+    assert.deepEqual([published?.['ref'], published?.['count']], ['p', 1]);
+    const dataOf = (messages: readonly Record<string, unknown>[]): unknown =>
+      messages.flatMap(({ op, events }) =>
+        op === 'events' ? (events as { data: string }[]).map(({ data }) => data) : [],
+      );
+    assert.deepEqual(dataOf(await caller.ask({ op: 'subscribe', id: 't', credit: 2 }, 'events')), ['1', '2']);
+    assert.deepEqual(dataOf(await caller.ask({ op: 'ack', id: 't', count: 1 }, 'events')), ['3']);
+    assert.deepEqual(dataOf(await caller.ask({ op: 'ack', id: 't', count: 9 }, 'caught-up')), ['4', '5']);
+    await caller.ask({ op: 'unsubscribe', id: 't' }, 'unsubscribed');
+    assert.deepEqual(dataOf(await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up')), ['1', '2', '3', '4', '5']);
+    caller.socket.terminate();
+    await until('the end of the call', () => apis.answered.some(([call]) => call.endsWith('/Socket')));
+    assert.deepEqual(apis.defects, []);
+  });
+
+  it('is a member of a group, which gets back what is answered for as credit', async () => {
+    const asked: MemberRequest[] = [];
+    const consume: GroupUseCases['consume'] = async (_, { receive, answer }) => {
+      await receive(async (request) => {
+        asked.push(request);
+        const { join, settlement } = request;
+        if (join !== undefined)
+          await answer({ kind: 'deliveries', deliveries: [{ id: 7, attempt: 1, event: eventAt(1) }] });
+        const outcome = settlement?.extended.length === 1 ? new FlotillaError('DELIVERY_EXPIRED', 'late') : undefined;
+        if (settlement !== undefined) await answer({ kind: 'settled', requestId: settlement.requestId, outcome });
+      });
+    };
+    const caller = await new Caller(await apis.serve({ groups: { consume } })).open();
+    const [given] = await caller.ask({ op: 'subscribe', id: 'g', group: 'billing', credit: 3 }, 'deliveries');
+    assert.match(JSON.stringify(given), /"deliveryId":7,"attempt":1,"event":\{/);
+    assert.deepEqual(await caller.ask({ op: 'ack', id: 'g', ref: 'a', acknowledge: [7] }, 'acked'), [
+      { op: 'acked', id: 'g', ref: 'a' },
+    ]);
+    const [late] = await caller.ask({ op: 'ack', id: 'g', ref: 'b', extend: [7] }, 'error');
+    assert.deepEqual([late?.['ref'], late?.['code']], ['b', 'DELIVERY_EXPIRED']);
+    assert.deepEqual(
+      asked.map(({ credit }) => credit),
+      [3, 1, 0],
+    );
+  });
+
+  it('says what is wrong with a message, and goes on', async () => {
+    const caller = await new Caller(await apis.serve({ events: { readInto: readingOf([]) } })).open();
+    await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up');
+    const refusals: readonly (readonly [Record<string, unknown>, RegExp])[] = [
+      [{}, /^op: there are authenticate, subscribe/],
+      [{ op: { toString: 1 }, id: [[]] }, /^op: there are authenticate, subscribe/],
+      [{ op: 'subscribe' }, /^subscribe.id: it is missing/],
+      [{ op: 'subscribe', id: 't' }, /^id: another/],
+      [{ op: 'subscribe', id: 'u', group: 'g', glob: ['/a'] }, /^glob: a group/],
+      [{ op: 'unsubscribe', id: 'u' }, /^id: there is no/],
+      [{ op: 'ack', id: 't', acknowledge: [1] }, /^count: /],
+      [{ op: 'publish', events: [1] }, /^events\[0\]: not a JSON object/],
+      [{ op: 'publish', events: [{ namespace: 1 }] }, /^events\[0\]\.namespace: /],
+    ];
+    for (const [message, detail] of refusals) {
+      const [refusal] = await caller.ask(message, 'error');
+      assert.match(String(refusal?.['detail']), detail, JSON.stringify(message));
+      assert.equal(refusal?.['code'], 'INVALID_ARGUMENT');
+    }
+    caller.socket.send(Buffer.from('{}'));
+    await until('a refusal of bytes', () => /not as bytes/.test(String(caller.heard.at(-1)?.['detail'])));
+  });
+
+  it('lets in who says so in time: in the handshake, or in the first message', async () => {
+    const authenticate = (authorization: string | undefined) => {
+      if (authorization === 'Bearer k') return unrestricted('k');
+      throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
+    };
+    const address = await apis.serve({ events: { readInto: readingOf([]) } }, authenticate);
+    const refused = new Caller(address, ['flotilla', 'x']);
+    const [error] = await once(refused.socket, 'error');
+    assert.match(String(error), /401/);
+    const known = await new Caller(address, ['flotilla', 'k']).open();
+    assert.equal(known.socket.protocol, 'flotilla');
+    await known.ask({ op: 'subscribe', id: 't' }, 'caught-up');
+    const silent = await new Caller(address).open();
+    assert.equal((await silent.ask({ op: 'subscribe', id: 't' }, 'error'))[0]?.['code'], 'UNAUTHENTICATED');
+    assert.equal((await silent.ask({ op: 'authenticate', credential: 'x' }, 'error'))[0]?.['code'], 'UNAUTHENTICATED');
+    await silent.ask({ op: 'authenticate', credential: 'k' }, 'authenticated');
+    await silent.ask({ op: 'subscribe', id: 't' }, 'caught-up');
+    assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 2, 'refusals are told');
+    for (const caller of [known, silent]) {
+      const [second] = await caller.ask({ op: 'authenticate', credential: 'k' }, 'error');
+      assert.match(String(second?.['detail']), /this websocket has one/);
+    }
+  });
+
+  it('ends a subscription that waits for credit, however often its read asks for that', async () => {
+    const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
+      for (let at = 1; ; at++) {
+        for (let open = sink.whenOpen?.(); open !== undefined; open = sink.whenOpen?.()) await open;
+        await sink.send({ kind: 'events', events: [eventAt(at)] });
+      }
+    };
+    const caller = await new Caller(await apis.serve({ events: { readInto } })).open();
+    await caller.ask({ op: 'subscribe', id: 't', credit: 1 }, 'events');
+    await caller.ask({ op: 'unsubscribe', id: 't' }, 'unsubscribed');
+  });
+
+  it('opens for no page of another server, unless that was named', async () => {
+    const address = await apis.serve({}, undefined, ['https://shop.example']);
+    for (const origin of ['https://evil.example', 'http://shop.example', 'https://shop.example.evil.example', 'null']) {
+      const [error] = await once(new Caller(address, [], { origin }).socket, 'error');
+      assert.match(String(error), /403/);
+    }
+    await new Caller(address, [], { origin: `http://${address}` }).open();
+    await new Caller(address, [], { origin: 'https://shop.example' }).open();
+  });
+
+  it('does not pile up answers for who pings and reads nothing', async () => {
+    const caller = await new Caller(await apis.serve({})).open();
+    const { socket } = caller;
+    let pongs = 0;
+    socket.on('pong', () => pongs++);
+    socket.ping();
+    await until('a pong', () => pongs === 1);
+    socket.pause();
+    const flood = 100_000;
+    for (let at = 0; at < flood; at++) socket.ping('x'.repeat(125));
+    await until('the pings to leave', () => socket.bufferedAmount === 0);
+    socket.resume();
+    await caller.ask({}, 'error');
+    assert.ok(pongs < flood, `${pongs} pongs`);
+  });
+
+  it('a caller that breaks its connection does not end the node, whether it was let in or not', async () => {
+    const authenticate = (authorization: string | undefined) => {
+      if (authorization === undefined) return unrestricted('anybody');
+      throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
+    };
+    const { port, hostname } = new URL(`http://${await apis.serve({}, authenticate)}`);
+    for (const header of ['authorization: Bearer x', 'accept: */*'])
+      for (let at = 0; at < 50; at++) {
+        const socket = connect(Number(port), hostname);
+        await once(socket, 'connect');
+        socket.write(
+          `GET /v1/streams/s/socket HTTP/1.1\r\nhost: ${hostname}\r\n${header}\r\nconnection: upgrade\r\n` +
+            'upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n',
+        );
+        // No frame has these bits.
+        if (at % 2 === 0) socket.write(Buffer.alloc(100, 0xff));
+        if (at % 3 > 0) await new Promise((resolve) => setImmediate(resolve));
+        socket.resetAndDestroy();
+      }
+    await until('all calls have ended', () => apis.answered.length >= 100);
+  });
+
+  it('a request that asks for HTTP/2 as well is answered as it stands', async () => {
+    const append: EventUseCases['append'] = async (_, { content }) => {
+      assert.equal(content.kind === 'events' && content.events[0]?.namespace, '/a');
+      return RECEIPT;
+    };
+    const url = `http://${await apis.serve({ events: { append } })}/v1/streams/s/events`;
+    const { stdout } = await promisify(execFile)('curl', ['-sS', '--http2', url, url, '--json', '{"namespace":"/a"}']);
+    assert.equal(stdout.match(/"count":1/g)?.length, 2);
+  });
+});

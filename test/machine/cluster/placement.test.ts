@@ -1,0 +1,171 @@
+/** How even the streams are among the members, and how little moves to keep them so. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, groupId, seededRandom } from '../../../src/base/index.js';
+import {
+  type ClusterCommand,
+  type ClusterMachine,
+  type ClusterState,
+  clusterCommand,
+  leavingCommand,
+  movesBetween,
+  streamNamed,
+  successorsOf,
+} from '../../../src/machine/cluster/index.js';
+import { applied, apply, LEADER, member, takeIn } from './fixture.js';
+
+const create = (name: string, replicas = 3): ClusterCommand =>
+  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, away: [] });
+
+const away = (actor: number, isAway = true): ClusterCommand => {
+  const { instance } = member(actor);
+  return clusterCommand('member-away', LEADER, { actor: actorId(actor), instance, isAway });
+};
+
+const drained = (actor: number, isDrained = true): ClusterCommand => {
+  const { instance } = member(actor);
+  return clusterCommand('member-drained', LEADER, { actor: actorId(actor), instance, isDrained });
+};
+
+const BALANCE = clusterCommand('balance', LEADER, {});
+
+function clusterOf(members: number, streams: number, replicas = 3): ClusterMachine {
+  const founding = clusterCommand('cluster', LEADER, {
+    clusterId: 'c'.repeat(32),
+    members: Array.from({ length: members }, (_, at) => member(at + 1)),
+    streams: [{ name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) }],
+  });
+  return applied(founding, ...Array.from({ length: streams }, (_, n) => create(`stream-${n}`, replicas)));
+}
+
+const placementsIn = ({ streams }: ClusterState) => streams.flatMap(({ placement }) => placement ?? []);
+
+/** By member, how many replicas it has, and how many streams it is to lead. */
+function loadsOf(state: ClusterState): { readonly replicas: number[]; readonly leaders: number[] } {
+  const placements = placementsIn(state);
+  const actors = state.members.filter(({ isLeaving, isAway }) => !isLeaving && !isAway).map(({ actor }) => actor);
+  return {
+    replicas: actors.map((actor) => placements.filter(({ replicas }) => replicas.includes(actor)).length),
+    leaders: actors.map((actor) => placements.filter(({ leader }) => leader === actor).length),
+  };
+}
+
+function requireEven(state: ClusterState, what: string): void {
+  for (const [kind, loads] of Object.entries(loadsOf(state))) {
+    const mean = loads.reduce((sum, load) => sum + load, 0) / loads.length;
+    // One stream more or less counts for much where there are few.
+    assert.ok(Math.max(...loads) <= Math.max(1.3 * mean, Math.ceil(mean) + 1), `${what}: ${kind} ${loads.join()}`);
+  }
+}
+
+/** How many replicas have to be made: those that streams lack, and those that an even share takes. */
+function leastMoves(before: ClusterState, after: ClusterState): number {
+  const there = after.members.filter(({ isLeaving, isAway }) => !isLeaving && !isAway).map(({ actor }) => actor);
+  const placements = placementsIn(before);
+  const kept = placements.flatMap(({ replicas }) => replicas.filter((actor) => there.includes(actor)));
+  const lacking = placements.reduce((sum, { wanted }) => sum + Math.min(wanted, there.length), 0) - kept.length;
+  const share = (kept.length + lacking) / there.length;
+  const loads = there.map((actor) => kept.filter((each) => each === actor).length);
+  const sumOf = (figures: number[]): number => figures.reduce((sum, figure) => sum + Math.max(0, figure), 0);
+  const missing = sumOf(loads.map((load) => Math.floor(share) - load));
+  return Math.max(lacking, missing, sumOf(loads.map((load) => load - Math.ceil(share))));
+}
+
+function requireFewMoves(machine: ClusterMachine, command: ClusterCommand, what: string): void {
+  const before = machine.state;
+  apply(machine, command);
+  const { state } = machine;
+  const moved = movesBetween(before, state).reduce((sum, { to }) => sum + to.length, 0);
+  const least = leastMoves(before, state);
+  assert.ok(moved <= 1.5 * least + 1, `${what}: ${moved} replicas moved, ${least} had to`);
+  requireEven(state, what);
+}
+
+for (const [members, streams] of [
+  [7, 100],
+  [9, 300],
+] as const)
+  test(`${streams} streams stay even as a cluster grows from one member to ${members} and shrinks again`, () => {
+    const machine = clusterOf(1, streams);
+    for (let joining = 2; joining <= members; joining++)
+      requireFewMoves(machine, takeIn(member(joining), joining), `with ${joining} members`);
+    for (let leaving = 1; leaving < members; leaving++)
+      requireFewMoves(machine, leavingCommand(LEADER, member(leaving)), `without ${leaving} members`);
+  });
+
+test('whatever members do and streams are deleted, what is balanced is even, and few replicas have moved', () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const random = seededRandom(seed);
+    const below = (bound: number): number => Math.floor(random() * bound);
+    const machine = clusterOf(3 + below(4), 0);
+    for (let made = 20 + below(60); made > 0; made--) apply(machine, create(`stream-${made}`, 1 + below(5)));
+    for (let step = 0; step < 12; step++) {
+      const { members, streams } = machine.state;
+      const there = members.filter(({ isLeaving, isAway }) => !isLeaving && !isAway);
+      const { actor } = there[below(there.length)] ?? assert.fail();
+      const gone = members.find(({ isAway }) => isAway);
+      const deleted = streams.filter(
+        ({ placement }) => placement !== undefined && streams.length > 15 && below(5) === 0,
+      );
+      const commands = [
+        takeIn(member(10 + step), 10 + step),
+        ...(there.length > 5 ? [leavingCommand(LEADER, member(actor)), away(actor)] : []),
+        ...(gone === undefined ? [] : [away(gone.actor, false)]),
+        BALANCE,
+      ];
+      const command = commands[below(commands.length)] ?? BALANCE;
+      if (command === BALANCE)
+        for (const { group } of deleted) apply(machine, clusterCommand('stream-deleted', LEADER, { group }));
+      requireFewMoves(machine, command, `seed ${seed}, step ${step}, ${command.kind}`);
+    }
+    const { state } = machine;
+    apply(machine, BALANCE);
+    assert.equal(machine.state, state, 'what is balanced stays as it is');
+  }
+});
+
+test('what a member has that is away is made anew where another can take it, and it takes its share again', () => {
+  const machine = clusterOf(4, 8);
+  apply(machine, away(4));
+  assert.ok(placementsIn(machine.state).every(({ replicas }) => replicas.join() === '1,2,3'));
+  apply(machine, away(3));
+  assert.ok(
+    placementsIn(machine.state).every(({ replicas }) => replicas.join() === '1,2,3'),
+    'nobody else can',
+  );
+  assert.deepEqual(loadsOf(machine.state).leaders, [4, 4]);
+  apply(machine, away(4, false));
+  assert.ok(placementsIn(machine.state).every(({ replicas }) => replicas.join() === '1,2,4'));
+  apply(machine, away(3, false));
+  assert.deepEqual(loadsOf(machine.state), { replicas: [6, 6, 6, 6], leaders: [2, 2, 2, 2] });
+  assert.ok(machine.state.members.every(({ isAway }) => isAway === undefined));
+});
+
+test('a stream without a majority that could copy it stays where it is', () => {
+  const machine = clusterOf(4, 4, 1);
+  const before = machine.state.streams;
+  apply(machine, away(2));
+  assert.deepEqual(machine.state.streams, before);
+});
+
+test('a drained member keeps its replicas and leads nothing, but where nobody else has one', () => {
+  const machine = clusterOf(3, 9);
+  apply(machine, create('alone', 1));
+  const before = machine.state;
+  apply(machine, drained(1));
+  assert.ok(movesBetween(before, machine.state).every(({ from, to }) => from.length + to.length === 0));
+  assert.deepEqual(loadsOf(machine.state).leaders, [1, 5, 4]);
+  assert.deepEqual(successorsOf(machine.state, groupId(1), actorId(1)), [2, 3], 'default');
+  assert.deepEqual(successorsOf(machine.state, groupId(11), actorId(1)), [], 'the stream that is alone');
+  assert.deepEqual(successorsOf(machine.state, groupId(0), actorId(2)), [], 'it may lead');
+  apply(machine, create('new', 1));
+  assert.equal(streamNamed(machine.state, 'new')?.placement?.leader, 2);
+  apply(machine, drained(1, false));
+  assert.deepEqual(loadsOf(machine.state).leaders, [3, 4, 4]);
+  for (const actor of [1, 2, 3]) apply(machine, drained(actor));
+  assert.equal(
+    loadsOf(machine.state).leaders.reduce((sum, each) => sum + each),
+    11,
+    'somebody has to',
+  );
+});

@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { unrestricted } from '../../src/base/index.js';
+import { AuditLog } from '../../src/node/audit-log.js';
+import { proto } from '../../src/wire/index.js';
+
+/** An audit log, and what it has told. */
+function auditLog(): { readonly audit: AuditLog; readonly told: [level: string, Record<string, unknown>][] } {
+  const told: [string, Record<string, unknown>][] = [];
+  const level = (name: string) => (fields: object) => void told.push([name, { ...fields }]);
+  const logger = { debug: level('debug'), info: level('info'), warn: level('warn'), error: level('error') };
+  return { audit: new AuditLog(logger), told };
+}
+
+const ANN = { caller: unrestricted('ann'), peer: '10.0.0.7:5000' };
+
+test('an administrative call is told with its principal and what it names, and nothing else of the request', () => {
+  const { audit, told } = auditLog();
+  const request = { stream: 'orders', settings: { schemas: ['large'] }, name: '' };
+  audit.answered('/flotilla.v1.StreamService/DeleteStream', ANN, 'OK', request);
+  audit.answered('/flotilla.v1.EventService/Append', ANN, 'OK', { stream: 'orders' });
+  const call = '/flotilla.v1.StreamService/DeleteStream';
+  assert.deepEqual(told, [['info', { principal: 'ann', call, stream: 'orders', peer: '10.0.0.7:5000', code: 'OK' }]]);
+});
+
+test('every call is told that changes what operators look after, makes a copy of it, or is about API keys', () => {
+  const { audit, told } = auditLog();
+  for (const service of Object.values(proto)) {
+    if (typeof service !== 'object' || !('fullName' in service)) continue;
+    for (const { name } of Object.values(service.methods)) audit.answered(`/${service.fullName}/${name}`, ANN, 'OK');
+  }
+  const calls = told.map(([, { call }]) => String(call).replace(/.*\//, ''));
+  assert.deepEqual(calls.sort(), [
+    ...'BalanceStreams ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(
+      ' ',
+    ),
+    ...'CreateWebhook DeleteChannel DeleteGroup DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
+    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseWebhook ReadLog RemoveMember'.split(' '),
+    ...'ReplayParked ResetGroup RestoreLog ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
+    ...'SetGroup SetPassword SetStream SetWebhook TestWebhook TransferLeadership'.split(' '),
+  ]);
+});
+
+test('refusals that are alike are told once, whatever the port is that they come from', () => {
+  const { audit, told } = auditLog();
+  for (let port = 1; port <= 2000; port++)
+    audit.answered('/flotilla.v1.EventService/Append', { ...ANN, peer: `10.0.0.7:${port}` }, 'PERMISSION_DENIED');
+  audit.answered('/flotilla.v1.EventService/Read', ANN, 'PERMISSION_DENIED');
+  assert.deepEqual(
+    told.map(([level, { call }]) => [level, call]),
+    [
+      ['warn', '/flotilla.v1.EventService/Append'],
+      ['warn', '/flotilla.v1.EventService/Read'],
+    ],
+  );
+});
+
+test('a name that is deeply nested, or very long, does not reach the logs', () => {
+  const { audit, told } = auditLog();
+  const user = JSON.parse('['.repeat(100_000) + ']'.repeat(100_000));
+  audit.answered('/flotilla.v1.AccessService/CreateToken', ANN, 'INVALID_ARGUMENT', { user, name: 'x'.repeat(9999) });
+  assert.ok(JSON.stringify(told).length < 400);
+});

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseContexts, withCurrentContext } from '../../src/node/config/contexts.js';
+
+test('contexts are read with the options that they give', () => {
+  const { current, byName } = parseContexts(
+    'current-context: a\ncontexts:\n  a: { host: node1, port: 3001 }\n  b: {}\n',
+  );
+  assert.equal(current, 'a');
+  assert.deepEqual(
+    [...byName].map(([name, context]) => [name, Object.fromEntries(context)]),
+    [
+      ['a', { host: 'node1', port: '3001' }],
+      ['b', {}],
+    ],
+  );
+  assert.equal(parseContexts('').byName.size, 0);
+});
+
+test('what is wrong is named, and not what is written there, which may be a secret', () => {
+  const wrong: Readonly<Record<string, RegExp>> = {
+    'contexts:\n  a: { key: SECRET }': /^contexts\.a has "key", which is no setting; there are host, port,/,
+    'contexts:\n  a: { api-key: [SECRET] }': /^contexts\.a\.api-key is no single value$/,
+    'contexts:\n  a: SECRET': /^contexts\.a is no list of "key: value" lines$/,
+    'contexts:\n  a: }SECRET': /^line 2 is no YAML \([A-Z_]+\)$/,
+    SECRET: /^it has no "contexts:"$/,
+    'current-context: SECRET': /^current-context is none of its contexts$/,
+    'context: {}': /^the file has "context", which is no setting; there are current-context, contexts$/,
+  };
+  for (const [text, message] of Object.entries(wrong))
+    assert.throws(
+      () => parseContexts(text),
+      (error: Error) => {
+        assert.match(error.message, message);
+        assert.doesNotMatch(error.message, /SECRET/);
+        return true;
+      },
+    );
+});
+
+test('the one in use is changed, and the rest of the file is not', () => {
+  const text = '# Mine.\ncurrent-context: a\ncontexts:\n  a: { host: x } # Old.\n  b:\n    host: y\n';
+  assert.equal(withCurrentContext(text, 'b'), text.replace('current-context: a', 'current-context: b'));
+  assert.equal(parseContexts(withCurrentContext('contexts:\n  b: {}\n', 'b')).current, 'b');
+});

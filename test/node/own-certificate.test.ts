@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { resolveConfig } from '../../src/node/config/index.js';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
+
+test('a certificate that can not be used is refused at the start, with its option and its file', async () => {
+  const key = ClusterKey.generate();
+  const authority = new CertificateAuthority(key.authorityKey);
+  const [own, other] = [authority.identify('own', ['a']), authority.identify('other', ['a'])];
+  const files: Readonly<Record<string, string>> = {
+    'cluster.key': key.text,
+    'own.pem': own.certificate,
+    'own.key': own.key,
+    'cut.pem': own.certificate + other.certificate.slice(0, 200),
+    'other.key': other.key,
+    'old.pem': authority.identify('old', ['a'], new Date('2020-01-01')).certificate,
+    'early.pem': authority.identify('early', ['a'], new Date('2100-01-01')).certificate,
+  };
+  const problemsOf = async (certificate?: string, keyFile?: string, clusterKey = 'cluster.key'): Promise<string> => {
+    const flags = {
+      ...(certificate === undefined ? {} : { 'tls-cert': certificate }),
+      ...(keyFile === undefined ? {} : { 'tls-key': keyFile }),
+      ...(clusterKey === '' ? {} : { 'cluster-key': [clusterKey] }),
+    };
+    const readFile = (path: string): string => {
+      const text = files[path];
+      if (text === undefined) throw new Error('ENOENT: no such file');
+      return text;
+    };
+    const resolution = await resolveConfig({ flags, env: {}, readFile });
+    return 'problems' in resolution ? resolution.problems.join('\n') : '';
+  };
+  assert.equal(await problemsOf('own.pem', 'own.key'), '');
+  assert.match(await problemsOf('own.pem'), /^--tls-cert: .*add --tls-key FILE$/);
+  assert.match(await problemsOf(undefined, 'own.key'), /^--tls-key: .*add --tls-cert FILE$/);
+  assert.match(await problemsOf('own.pem', 'own.key', ''), /^--tls-cert: .*add --cluster-key FILE$/);
+  assert.match(await problemsOf('none.pem', 'own.key'), /^--tls-cert: none\.pem: ENOENT/);
+  assert.match(await problemsOf('own.pem', 'none.key'), /^--tls-key: none\.key: ENOENT/);
+  assert.match(await problemsOf('own.key', 'own.key'), /^--tls-cert: own\.key: /);
+  assert.match(await problemsOf('own.pem', 'own.pem'), /^--tls-key: own\.pem: /);
+  assert.match(await problemsOf('own.pem', 'other.key'), /^--tls-key: other\.key: it is not the key of .* own\.pem$/);
+  assert.match(await problemsOf('cut.pem', 'own.key'), /^--tls-cert: cut\.pem: /);
+  assert.match(await problemsOf('old.pem', 'own.key'), /^--tls-cert: old\.pem: the certificate has expired: .*2022/);
+  assert.match(await problemsOf('early.pem', 'own.key'), /^--tls-cert: early\.pem: .* not valid before .*2099/);
+});

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, FlotillaError, LIMITS, unrestricted } from '../../src/base/index.js';
+import type { Cluster } from '../../src/cluster/index.js';
+import { StatusLog } from '../../src/node/status-log.js';
+import type { Service, StatusEvent } from '../../src/service/index.js';
+import { until } from '../support/until.js';
+
+const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
+
+/** A status log whose writes end with these errors, one after the other, and then no more. */
+function statusLog(errors: FlotillaError[]) {
+  const written: (readonly StatusEvent[])[] = [];
+  const made: unknown[] = [];
+  const log = new StatusLog({ stream: 'status', actor: actorId(1), logger: quiet });
+  const write = async (_: unknown, { events }: { readonly events: readonly StatusEvent[] }): Promise<void> => {
+    const error = errors.shift();
+    if (error !== undefined) throw error;
+    written.push(events);
+  };
+  const create = async (_: unknown, request: unknown): Promise<void> => void made.push(request);
+  const start = (): void =>
+    log.start({ status: { write }, streams: { create } } as unknown as Service, {
+      replication: { cluster: { state: { members: [] }, onChange: () => undefined } as unknown as Cluster },
+      onElected: () => undefined,
+    });
+  return { log, written, made, start };
+}
+
+const callerAt = (address: string) => ({ ...unrestricted('ann'), address });
+
+test('what is alike is one event, and what is too much is counted', async (context) => {
+  const { log, written, start } = statusLog([]);
+  context.after(() => log.stop());
+  for (let port = 1; port <= 2000; port++) log.connected(callerAt(`10.0.0.7:${port}`));
+  for (let host = 0; host < LIMITS.statusEvents + 4; host++) log.connected(callerAt(`host${host}:1`));
+  start();
+  await until('it is written', () => written.length === 1);
+  const [events = []] = written;
+  assert.equal(events.length, LIMITS.statusEvents + 1);
+  const { time: _, ...first } = events[0]?.data ?? {};
+  assert.deepEqual(first, { node: 1, principal: 'ann', address: '10.0.0.7:1', times: 2000 });
+  assert.deepEqual(events.at(-1), { topic: 'left-out', type: 'left-out', data: { node: 1, count: 5 } });
+});
+
+test('what could not be written waits, in its order, and the stream is made where it is not there', async (context) => {
+  const { log, written, made, start } = statusLog([
+    new FlotillaError('NOT_FOUND', 'no such stream'),
+    new FlotillaError('NO_LEADER', 'try again'),
+  ]);
+  context.after(() => log.stop());
+  start();
+  log.tell('a', 'first', {});
+  log.tell('a', 'second', {});
+  await until('it is written', () => written.length === 1);
+  assert.deepEqual(
+    written[0]?.map(({ type }) => type),
+    ['first', 'second'],
+  );
+  assert.deepEqual(made, [{ stream: 'status', settings: { maxBytes: LIMITS.statusLogBytes } }]);
+});
+
+test('what may be there already is not written twice', async (context) => {
+  const { log, written, start } = statusLog([new FlotillaError('OUTCOME_UNKNOWN', 'perhaps')]);
+  context.after(() => log.stop());
+  start();
+  log.tell('a', 'first', {});
+  log.tell('a', 'second', {});
+  await until('it is written', () => written.length === 1);
+  assert.deepEqual(
+    written[0]?.map(({ type }) => type),
+    ['second'],
+  );
+});

@@ -1,0 +1,21 @@
+/** A reader of the guides, with the packed package and nothing else: what is entered prints what stands there. */
+import { mkdirSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { withReadyCluster } from '../support/cluster.js';
+import { followPage } from '../support/docs.js';
+import { packedPackage, ROOT } from './packed-package.js';
+
+const { folder, installed } = await packedPackage();
+symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
+
+for (const guide of ['event-sourcing', 'jobs', 'unique'])
+  test(
+    `the programs and commands of docs/guides/${guide}.md print what it says`,
+    withReadyCluster({ nodes: 1 }, async (cluster) => {
+      const cwd = join(folder, guide);
+      mkdirSync(cwd);
+      const command = join(installed, 'cli/flotilla.cjs');
+      await followPage(`guides/${guide}.md`, cluster.node(1), { folder: cwd, command });
+    }),
+  );

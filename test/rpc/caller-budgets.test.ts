@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Caller, LIMITS, NOBODY, unrestricted } from '../../src/base/index.js';
+import { CallerBudgets, type ConnectionBudgets } from '../../src/rpc/caller-budgets.js';
+
+const MiB = 1024 * 1024;
+
+const principal = (name: string): Caller => ({
+  ...unrestricted(name),
+  account: { kind: 'key', name, fingerprint: '' },
+});
+
+/** Holds a request of this size until it has to let go; tells whether it had to. */
+function hold(connection: ConnectionBudgets, caller: Caller, bytes: number): () => boolean {
+  const inbound = connection.begin(caller)?.inbound;
+  assert.ok(inbound !== undefined);
+  let evicted = false;
+  const holder = {
+    evict: () => {
+      evicted = true;
+      inbound.unlist(holder);
+      inbound.give(bytes);
+    },
+  };
+  inbound.list(holder);
+  inbound.take(bytes);
+  return () => evicted;
+}
+
+test('a principal that floods a node takes nothing from others, behind the same proxy either', () => {
+  const all = new CallerBudgets();
+  const [one, other] = [all.connected('10.0.0.1'), all.connected('10.0.0.1')];
+  const hasLetGo = hold(one, principal('shop'), MiB);
+  const floods = Array.from({ length: 200 }, (_, at) => hold(at % 2 === 0 ? one : other, principal('flood'), MiB));
+  assert.equal(hasLetGo(), false);
+  assert.equal(floods[0]?.(), true);
+  assert.equal(floods.at(-1)?.(), false);
+  assert.equal(all.node.inbound.heldBytes, LIMITS.inboundBytesPerCaller + MiB);
+});
+
+test('callers that do not say who they are share what an address may have', () => {
+  const all = new CallerBudgets();
+  const anybody = unrestricted('anybody');
+  const first = hold(all.connected('10.0.0.1'), anybody, MiB);
+  const elsewhere = hold(all.connected('10.0.0.2'), anybody, MiB);
+  const [one, other] = [all.connected('10.0.0.1'), all.connected('10.0.0.1')];
+  for (let at = 0; at < 60; at++) hold(at % 2 === 0 ? one : other, anybody, MiB);
+  assert.deepEqual([first(), elsewhere()], [true, false]);
+});
+
+test('a principal has three quarters of the calls at most, on however many connections', () => {
+  const all = new CallerBudgets();
+  const connections = [all.connected('10.0.0.1'), all.connected('10.0.0.2')];
+  const begin = (at: number, name: string) => connections[at % 2]?.begin(principal(name));
+  const calls = Array.from({ length: LIMITS.callsPerPrincipal }, (_, at) => begin(at, 'flood'));
+  assert.equal(begin(0, 'flood'), undefined);
+  assert.notEqual(begin(0, 'shop'), undefined);
+  calls[0]?.ended();
+  assert.notEqual(begin(1, 'flood'), undefined);
+});
+
+test('log-ins that never end leave others their calls, from however many addresses they come', () => {
+  const all = new CallerBudgets();
+  const begin = (at: number, caller: Caller) => all.connected(`10.0.0.${at}`).begin(caller);
+  for (let at = 0; at < LIMITS.callsOfNobody; at++) assert.notEqual(begin(at, NOBODY), undefined);
+  assert.equal(begin(99, NOBODY), undefined);
+  assert.notEqual(begin(99, principal('shop')), undefined);
+});

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Passwords } from '../../src/security/index.js';
+
+test('a password is known again by its hash, however it is typed, and no other one is', async () => {
+  const passwords = new Passwords();
+  const hash = await passwords.hash('Ein Fluß, ein Café');
+  assert.match(hash, /^scrypt\$32768,8,3\$/);
+  assert.equal(await passwords.matches('Ein Fluß, ein Cafe\u0301', hash), true);
+  assert.equal(await passwords.matches('ein Fluß, ein Café', hash), false);
+});
+
+test('to refuse a user that is not there takes as long as to refuse a wrong password', async () => {
+  const passwords = new Passwords();
+  const hash = await passwords.hash('something');
+  const timeOf = async (of: string | undefined): Promise<number> => {
+    const beginMs = performance.now();
+    assert.equal(await passwords.matches('x', of), false);
+    return performance.now() - beginMs;
+  };
+  const [known, unknown] = [await timeOf(hash), await timeOf(undefined)];
+  assert.ok(unknown > known / 3, `${unknown} ms, and ${known} ms`);
+});

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { test } from 'node:test';
+import { ClusterKey, TokenKeys } from '../../src/security/index.js';
+
+const HOUR_MS = 3_600_000;
+const encoded = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');
+
+test('a token says what was signed, to every node with the key, until it expires', () => {
+  const key = ClusterKey.generate();
+  const token = new TokenKeys(key).sign({ name: 'ann' }, Date.now() + HOUR_MS);
+  assert.equal(new TokenKeys(ClusterKey.parse(key.text)).verify<{ name: string }>(token).name, 'ann');
+  const old = new TokenKeys(key).sign({ name: 'ann' }, Date.now() - 1);
+  assert.throws(() => new TokenKeys(key).verify(old), { code: 'UNAUTHENTICATED', message: /expired/ });
+});
+
+test('a token is a JSON Web Token, signed as RFC 7515 has it', () => {
+  const key = ClusterKey.generate();
+  const content = `${encoded({ alg: 'HS256', typ: 'JWT' })}.${encoded({ name: 'ann', exp: 4_102_444_800 })}`;
+  const signature = createHmac('sha256', key.tokenKey).update(content, 'ascii').digest('base64url');
+  assert.equal(new TokenKeys(key).sign({ name: 'ann' }, Date.UTC(2100, 0)), `${content}.${signature}`);
+});
+
+test('a token that nobody with the key has signed is refused, whatever it says of itself', () => {
+  const key = ClusterKey.generate();
+  const keys = new TokenKeys(key);
+  const token = keys.sign({ name: 'ann' }, Date.now() + HOUR_MS);
+  const [header = '', payload = '', signature = ''] = token.split('.');
+  const root = encoded({ ...JSON.parse(Buffer.from(payload, 'base64url').toString()), name: 'root' });
+  // Rightly signed, by an algorithm that the token has chosen.
+  const other = `${encoded({ alg: 'HS512' })}.${root}`;
+  const forged = [
+    new TokenKeys(ClusterKey.generate()).sign({ name: 'root' }, Date.now() + HOUR_MS),
+    [header, root, signature].join('.'),
+    [encoded({ alg: 'none' }), root, ''].join('.'),
+    [header, root, ''].join('.'),
+    [other, createHmac('sha512', key.tokenKey).update(other).digest('base64url')].join('.'),
+    [other, createHmac('sha256', key.tokenKey).update(other).digest('base64url')].join('.'),
+    token.slice(0, -2),
+    [header, Buffer.from('{').toString('base64url'), signature].join('.'),
+    'a.b.c',
+    '..',
+  ];
+  for (const each of forged) assert.throws(() => keys.verify(each), { code: 'UNAUTHENTICATED' }, each);
+});
+
+test('tokens of both keys are taken while one takes the place of the other', () => {
+  const [old, next] = [ClusterKey.generate(), ClusterKey.generate()];
+  const token = new TokenKeys(old).sign({}, Date.now() + HOUR_MS);
+  new TokenKeys(next, old).verify(token);
+  assert.throws(() => new TokenKeys(next).verify(token), { code: 'UNAUTHENTICATED' });
+});

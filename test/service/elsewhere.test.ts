@@ -1,0 +1,140 @@
+/** Calls about a stream at a node that has no replica of it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
+import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
+import { type Calls, callsOver } from '../../src/service/calls.js';
+import { type Relay, StreamElsewhere, type Streams, unrestricted } from '../../src/service/index.js';
+import type { Answering, Listing } from '../../src/service/stream-calls.js';
+import { findStream } from '../../src/service/streams.js';
+import { memberOf } from '../support/group-parts.js';
+import { TestCluster } from '../support/test-cluster.js';
+
+const ORDERS = { stream: 'orders' };
+const CALLER = unrestricted('test');
+const OUTSIDE = 4;
+
+interface Node {
+  readonly calls: Calls;
+  /** The node that has looked at its stream. */
+  readonly who: Answering<typeof ORDERS, ActorId>;
+  readonly count: Listing<typeof ORDERS, number>;
+}
+
+/** Three nodes that have a stream, and one that has not. */
+class Nodes {
+  readonly cluster = new TestCluster();
+  readonly passedOn: string[] = [];
+  /** Lists that somebody still waits for. */
+  counting = 0;
+  /** Those that believe to have no replica. */
+  readonly without = new Set([OUTSIDE]);
+  private readonly nodes = new Map([1, 2, 3, OUTSIDE].map((actor) => [actor, this.make(actor)]));
+
+  at(actor: number): Node {
+    return present(this.nodes.get(actor), 'there are four');
+  }
+
+  private make(actor: number): Node {
+    const { cluster } = this;
+    const holders = [1, 2, 3].map((holder) => memberOf(actorId(holder)));
+    const entry = { name: ORDERS.stream, group: groupId(1), incarnation: 'a'.repeat(32) };
+    const streams: Streams = {
+      find: () => {
+        if (this.without.has(actor)) throw new StreamElsewhere(entry, holders);
+        return cluster.stream(actor);
+      },
+      seek: async () => assert.fail('it is known'),
+      leaderAddress: () => undefined,
+      memberAddresses: () => [],
+    };
+    const calls = callsOver({ open: (to, call, options) => this.open(actorId(actor), to, call, options) }, streams);
+    const here = async (request: typeof ORDERS): Promise<ActorId> =>
+      (await findStream(streams, request.stream)).group.self;
+    const count = async function* (this: Nodes, request: typeof ORDERS, signal: AbortSignal) {
+      await here(request);
+      this.counting++;
+      try {
+        for (let n = 1; !signal.aborted; n++) {
+          yield n;
+          await new Promise((resolve) => setImmediate(resolve));
+        }
+      } finally {
+        this.counting--;
+      }
+    }.bind(this);
+    return {
+      calls,
+      who: calls.anywhere.answering('who', (_, request) => here(request)),
+      count: calls.anywhere.listing('count', (_, request, signal) => count(request, signal)),
+    };
+  }
+
+  private open(from: ActorId, to: ActorId, call: RelayedCall, { signal }: RelayOptions): ReturnType<Relay['open']> {
+    this.passedOn.push(`${call.name} to ${to}`);
+    return {
+      send: () => undefined,
+      cancel: () => undefined,
+      receive: async (onAnswer) => {
+        const relay: InboundRelay = {
+          from,
+          call,
+          signal: signal ?? new AbortController().signal,
+          sentAfterMs: 0,
+          receive: () => Promise.resolve(),
+          send: (answer) => onAnswer(answer) ?? undefined,
+        };
+        await this.at(to).calls.relayed.answer(relay);
+      },
+    };
+  }
+}
+
+test('a call goes to the leader, whose name is asked for once in a while', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(2);
+  for (let call = 0; call < 3; call++) assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 2);
+  assert.equal(await nodes.at(3).who(CALLER, ORDERS), 3, 'a node that has the stream answers by itself');
+  assert.deepEqual(nodes.passedOn.toSorted(), [
+    ...[1, 2, 3].map((holder) => `streams.leader to ${holder}`),
+    ...['who to 2', 'who to 2', 'who to 2'],
+  ]);
+});
+
+test('where no leader is known any replica may read, and a call for the leader is refused', async () => {
+  const nodes = new Nodes();
+  assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 1);
+  const run = async (): Promise<never> => assert.fail('nobody leads');
+  const changes = [1, 2, 3, OUTSIDE].map((actor) =>
+    nodes.at(actor).calls.leader.define<typeof ORDERS, never>({ name: 'change', action: 'manage', run }),
+  );
+  await assert.rejects(present(changes.at(-1), 'that of the fourth')(CALLER, ORDERS), { code: 'NOT_LEADER' });
+});
+
+test('a call goes no further than once, and one that may not be made goes nowhere', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(2);
+  assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 2);
+  nodes.passedOn.length = 0;
+  // It has moved away from there in this very moment.
+  nodes.without.add(2);
+  await assert.rejects(nodes.at(OUTSIDE).who(CALLER, ORDERS), (error) => {
+    assert.ok(error instanceof FlotillaError && error.retryable);
+    assert.match(error.message, /^stream "orders" is not on this node; nothing was done: ask one of actor 1 \(/);
+    return true;
+  });
+  const asked = new Set(nodes.passedOn.filter((call) => !call.startsWith('streams.leader')));
+  assert.deepEqual([...asked], ['who to 2']);
+});
+
+test('a list that is left ends at the other node, too', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(1);
+  const seen: number[] = [];
+  for await (const n of nodes.at(OUTSIDE).count(CALLER, ORDERS, new AbortController().signal)) {
+    seen.push(n);
+    assert.equal(nodes.counting, 1);
+    if (n === 5) break;
+  }
+  assert.deepEqual([seen, nodes.counting], [[1, 2, 3, 4, 5], 0]);
+});

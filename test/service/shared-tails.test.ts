@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import { compileNamespaces, type Event } from '../../src/event/index.js';
+import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
+import { planRead } from '../../src/service/read-request.js';
+import { ReadSession } from '../../src/service/read-session.js';
+import { Reader } from '../../src/service/reading.js';
+import { SharedTails } from '../../src/service/shared-tails.js';
+import { packBody } from '../../src/wire/index.js';
+import { newReading } from '../support/reading.js';
+import { until } from '../support/until.js';
+import { streamOf } from './read-fixture.js';
+
+interface TailOptions {
+  readonly globs?: readonly string[];
+  /** What its caller may see. */
+  readonly scope?: readonly string[];
+  readonly onEvents?: () => Promise<void> | undefined;
+  readonly whenOpen?: () => Promise<void> | undefined;
+}
+
+/** A stream in which `/a` has the odd counters and `/b` the even ones, and tails on it. */
+async function tailedStream(context: TestContext) {
+  const { cluster, stream } = await streamOf([], 2 ** 24);
+  const [tails, reading] = [new SharedTails(), newReading()];
+  const tail = ({ globs, scope, onEvents = () => undefined, whenOpen = () => undefined }: TailOptions = {}) => {
+    const arrays: (readonly Event[])[] = [];
+    const stop = new AbortController();
+    const within = scope && { ...compileNamespaces({ globs: scope }), globs: scope };
+    const session = new ReadSession({
+      stream,
+      tails,
+      plan: planRead({ stream: '', consistency: 'local', tail: true, filter: { globs } }, stream, within),
+      reader: new Reader(reading, stop.signal),
+      sink: { send: (part) => (part.kind === 'events' && arrays.push(part.events) ? onEvents() : undefined), whenOpen },
+      onSent: () => undefined,
+    });
+    const ended = assert.rejects(session.run(), { code: 'CANCELLED' });
+    const leave = (): Promise<void> => {
+      stop.abort();
+      return ended;
+    };
+    context.after(leave);
+    const hasAll = async (isWanted = (_: number) => true): Promise<void> => {
+      const expected = Array.from({ length: stream.state.nextCounter - 1 }, (_, at) => at + 1).filter(isWanted);
+      await until('a tail has all events', () => arrays.flat().length >= expected.length);
+      assert.deepEqual(
+        arrays.flat().map(({ id }) => id.counter),
+        expected,
+      );
+    };
+    return { arrays, hasAll, leave };
+  };
+  const append = async (bytes = 1): Promise<void> => {
+    void stream.submit(packBody(['/a', '/b'].map((namespace) => ({ namespace, data: Buffer.alloc(bytes) }))));
+    await cluster.settle();
+  };
+  return { tail, append };
+}
+
+const many = <Each>(make: () => Each): Each[] => Array.from({ length: 10 }, make);
+
+test('tails share events only with those that have the same filter and may see the same', async (context) => {
+  const { tail, append } = await tailedStream(context);
+  const [all, odd, even] = [many(tail), many(() => tail({ globs: ['/a'] })), many(() => tail({ scope: ['/b'] }))];
+  for (let round = 0; round < 3; round++) {
+    await append();
+    for (const { hasAll } of all) await hasAll();
+    for (const { hasAll } of odd) await hasAll((counter) => counter % 2 === 1);
+    for (const { hasAll } of even) await hasAll((counter) => counter % 2 === 0);
+  }
+  for (const alike of [all, odd, even]) assert.equal(new Set(alike.map(({ arrays }) => arrays.at(-1))).size, 1);
+});
+
+test('tails that come, stall and go, and large events between them, cost no tail an event', async (context) => {
+  const { tail, append } = await tailedStream(context);
+  let goOn = (): void => undefined;
+  const taken = new Promise<void>((resolve) => {
+    goOn = resolve;
+  });
+  const stalled = tail({ onEvents: () => taken });
+  const others = many(tail);
+  for (let round = 1; round <= 3 * LIMITS.sharedTailSteps; round++) {
+    await append(round % 10 === 0 ? 2 * LIMITS.readResponseBytes : 1);
+    others.push(tail());
+    await others.shift()?.leave();
+  }
+  for (const { hasAll } of others) await hasAll();
+  goOn();
+  await stalled.hasAll();
+});
+
+test('readers that have waited together for the memory of responses all go on', async (context) => {
+  const { tail, append } = await tailedStream(context);
+  const unsent = new UnsentResponses(1);
+  const { signal } = new AbortController();
+  const sink = { write: () => undefined };
+  const hog = new ResponseSender<string>({
+    sink,
+    encode: Buffer.from,
+    unsent,
+    signal: () => signal,
+    reset: () => undefined,
+  });
+  void hog.send('all of it');
+  let waiting = 0;
+  const whenOpen = (): Promise<void> | undefined => {
+    assert.ok(++waiting < 1000, 'the readers queue behind each other for ever');
+    return unsent.whenOpen(() => signal);
+  };
+  const readers = [1, 2, 3].map(() => tail({ whenOpen }));
+  await append();
+  await until('all wait', () => waiting >= readers.length);
+  hog.release();
+  for (const { hasAll } of readers) await hasAll();
+});

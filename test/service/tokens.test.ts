@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS, NOBODY } from '../../src/base/index.js';
+import { ClusterKey, TokenKeys } from '../../src/security/index.js';
+import { LogIn } from '../../src/service/log-in.js';
+import { TokenUseCases } from '../../src/service/tokens.js';
+
+const ANN = { name: 'ann', passwordHash: 'right', permissions: [], createdMs: 0 };
+
+function useCases(): (address: string, password: string) => Promise<unknown> {
+  const tokens = new TokenUseCases({
+    keys: new TokenKeys(ClusterKey.generate()),
+    maxAgeMs: 1000,
+    logIn: new LogIn(async () => ({ apiKeys: [], users: [ANN] }), {
+      matches: async (password, hash) => password === hash,
+    }),
+  });
+  return (address, password) => tokens.createToken(NOBODY, { user: 'ann', password }, address);
+}
+
+test('passwords are not guessed from one address for long, nor from one network of IPv6', async () => {
+  for (const [address, same, other] of [
+    ['10.0.0.1', '::ffff:10.0.0.1', '10.0.0.2'],
+    ['2001:db8:0:1::5', '2001:db8:0:1:9:8:7:6', '2001:db8:0:2::5'],
+  ] as const) {
+    const logIn = useCases();
+    for (let tries = 0; tries < LIMITS.failedLogIns; tries++)
+      await assert.rejects(logIn(address, 'wrong'), { code: 'UNAUTHENTICATED' });
+    for (const each of [address, same])
+      await assert.rejects(logIn(each, 'right'), { code: 'TOO_MANY_REQUESTS' }, 'the right one is not told apart');
+    await logIn(other, 'right');
+  }
+});
+
+test('whoever knows the password may log in as often as it likes', async () => {
+  const logIn = useCases();
+  for (let tries = 0; tries <= LIMITS.failedLogIns; tries++) await logIn('10.0.0.1', 'right');
+});

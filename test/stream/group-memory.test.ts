@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import { GroupMemory, GroupShare } from '../../src/stream/consumers/group-memory.js';
+
+test('groups that wait for memory do not all go on with what one of them gives back', async () => {
+  const memory = new GroupMemory();
+  const ends: (() => void)[] = [];
+  const { signal } = new AbortController();
+  const reads = Array.from({ length: 200 }, () =>
+    new GroupShare(memory).reading(signal, () => new Promise((resolve) => ends.push(() => resolve([])))),
+  );
+  const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  await settled();
+  const atOnce = (2 * LIMITS.groupsBytes) / LIMITS.readChunkBytes;
+  assert.equal(ends.length, atOnce);
+  for (let ended = 0; ended < reads.length; ended++) {
+    ends[ended]?.();
+    await settled();
+    assert.equal(ends.length, Math.min(reads.length, atOnce + ended + 1));
+    assert.ok(memory.bytes <= 2 * LIMITS.groupsBytes, `${memory.bytes} bytes`);
+  }
+  await Promise.all(reads);
+  assert.equal(memory.bytes, 0);
+});

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import type { Heard, Listener, Stream } from '../../src/stream/index.js';
+import { compileFilter, packBody } from '../../src/wire/index.js';
+import { TestCluster } from '../support/test-cluster.js';
+
+const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
+/** So many batches of two such events are kept. */
+const KEPT = Math.floor(LIMITS.unheardBytes / LIMITS.publishedBytes) - 1;
+
+function hand({ listeners }: Stream, name: number): Promise<boolean> {
+  const events = ['a', 'b'].map((folder) => ({ namespace: `/${folder}/${name}`, data: DATA }));
+  return listeners.hand({ body: packBody(events), timestampMs: name });
+}
+
+/** All that waits for it. */
+async function takeAll(listener: Listener): Promise<readonly [names: string[], dropped: number]> {
+  let end = (): void => undefined;
+  const stored = new Promise<void>((resolve) => {
+    end = resolve;
+  });
+  const heard: Heard[] = [];
+  const taking = (async () => {
+    for await (const part of listener.until(stored, () => undefined)) heard.push(part);
+  })();
+  await new Promise((resolve) => setImmediate(resolve));
+  end();
+  await taking;
+  const events = heard.flatMap((part) => part.events);
+  return [events.map(({ namespace }) => namespace), heard.reduce((sum, { dropped }) => sum + dropped, 0)];
+}
+
+const namesFrom = (folder: string, first: number, last: number): string[] =>
+  Array.from({ length: last - first + 1 }, (_, position) => `/${folder}/${first + position}`);
+
+test('the oldest gives way to the newest, and each is told how many of its own it has missed', async () => {
+  const stream = new TestCluster({ founders: [1] }).stream(1);
+  assert.equal(await hand(stream, 0), false, 'nobody listens');
+  const [all, some] = [compileFilter({}), compileFilter({ globs: ['/b/*'] })];
+  const last = KEPT + 10;
+  await stream.listeners.with(all, (slow) =>
+    stream.listeners.with(some, async (quick) => {
+      for (let name = 1; name <= last; name++) {
+        assert.equal(await hand(stream, name), true);
+        if (name <= 5) assert.deepEqual(await takeAll(quick), [[`/b/${name}`], 0]);
+      }
+      assert.deepEqual(await takeAll(quick), [namesFrom('b', last - KEPT + 1, last), last - KEPT - 5]);
+      const [names, dropped] = await takeAll(slow);
+      assert.deepEqual(
+        names,
+        namesFrom('a', last - KEPT + 1, last).flatMap((name) => [name, name.replace('a', 'b')]),
+      );
+      assert.equal(dropped, 2 * (last - KEPT));
+      assert.deepEqual(await takeAll(slow), [[], 0], 'it is told once');
+    }),
+  );
+  assert.equal(await hand(stream, 0), false, 'nobody listens any more');
+});
+
+test('what nobody waits for any more leaves its place to others', async () => {
+  const stream = new TestCluster({ founders: [1] }).stream(1);
+  const everything = compileFilter({});
+  await stream.listeners.with(everything, async (slow) => {
+    await hand(stream, 1);
+    await stream.listeners.with(compileFilter({ types: ['none'] }), async () => undefined);
+    await stream.listeners.with(everything, async (quick) => {
+      for (let name = 2; name <= KEPT; name++) await hand(stream, name);
+      await takeAll(quick);
+    });
+    assert.deepEqual((await takeAll(slow))[1], 0);
+    for (let name = 1; name <= KEPT; name++) await hand(stream, name);
+    assert.deepEqual((await takeAll(slow))[1], 0, 'what was taken takes no place');
+  });
+});

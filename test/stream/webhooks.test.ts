@@ -1,0 +1,193 @@
+/** Webhooks on nodes in memory: what is sent when, whatever becomes of the answers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
+import type { WebhookAnswer, WebhookTransport } from '../../src/stream/index.js';
+import { GROUP_SETTINGS, WEBHOOK } from '../support/consumer-group.js';
+import { batch, TestCluster } from '../support/test-cluster.js';
+
+interface Sent {
+  /** Counter of the event. */
+  readonly event: number;
+  readonly url: string;
+  readonly signal: AbortSignal;
+  readonly answer: (status: number, answer?: Partial<WebhookAnswer>) => void;
+}
+
+/** Requests, which the test answers. */
+class Target implements WebhookTransport {
+  readonly sent: Sent[] = [];
+
+  post({ event, webhook }: Parameters<WebhookTransport['post']>[0], signal: AbortSignal): Promise<WebhookAnswer> {
+    return new Promise((resolve) => {
+      this.sent.push({
+        event: Number(event.id.slice(0, 20)),
+        url: webhook.url,
+        signal,
+        answer: (status, answer) => resolve({ status, error: '', answer: '', ...answer }),
+      });
+      signal.addEventListener('abort', () => resolve({ status: 0, error: 'it was given up', answer: '' }));
+    });
+  }
+
+  get events(): number[] {
+    return this.sent.map(({ event }) => event);
+  }
+}
+
+async function withWebhook(settings: Partial<GroupSettings> = {}, webhook: Partial<Webhook> = {}) {
+  const target = new Target();
+  const cluster = new TestCluster({ webhooks: target });
+  await cluster.elect(1);
+  void cluster.stream(1).submit(batch(5));
+  void cluster.stream(1).consumers.change({
+    action: 'create',
+    name: 'a',
+    settings: { ...GROUP_SETTINGS, order: 'all', ...settings },
+    position: 0,
+    webhook: { ...WEBHOOK, incarnation: cluster.stream(1).group.incarnation, ...webhook },
+  });
+  await cluster.commitIsKnown();
+  const answer = async (status: number, rest?: Partial<WebhookAnswer>): Promise<void> => {
+    target.sent.at(-1)?.answer(status, rest);
+    await cluster.commitIsKnown();
+  };
+  const state = (actor = 1) => cluster.stream(actor).state.groups.webhooks()[0];
+  return { target, cluster, answer, state };
+}
+
+test('a leader that is cut off sends nothing more, gives up what is under way, and its successor goes on', async () => {
+  const { target, cluster, answer, state } = await withWebhook();
+  await answer(200);
+  assert.deepEqual(target.events, [1, 2]);
+  cluster.cut(1);
+  // The target has it, and nobody can write that down.
+  target.sent[1]?.answer(200);
+  await cluster.settle();
+  assert.deepEqual(target.events, [1, 2]);
+  await cluster.elect(2);
+  await cluster.advance(LIMITS.webhookRetryMs);
+  assert.deepEqual(target.events, [1, 2, 2]);
+  await answer(200);
+  assert.deepEqual(target.events, [1, 2, 2, 3]);
+  cluster.cut(2);
+  await cluster.advance(10_000);
+  assert.equal(target.sent[3]?.signal.aborted, true);
+  assert.deepEqual(
+    state(2)?.attempts?.map(({ id, attempt }) => [Number(id.slice(0, 20)), attempt]),
+    [
+      [1, 1],
+      [2, 1],
+    ],
+  );
+});
+
+test('a webhook that is changed goes on once what was under way is answered for', async () => {
+  const { target, cluster, answer } = await withWebhook();
+  const url = 'https://shop.example/new';
+  void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { url } });
+  await cluster.advance(5000);
+  assert.deepEqual(target.events, [1], 'it is not sent a second time beside the first');
+  await answer(200);
+  await cluster.advance(LIMITS.webhookRetryMs);
+  assert.deepEqual([target.events, target.sent[1]?.url], [[1, 2], url]);
+});
+
+test('a deleted webhook sends nothing more, and one that takes its name waits for what is under way', async () => {
+  const { target, cluster, answer, state } = await withWebhook();
+  const { consumers, group } = cluster.stream(1);
+  const settings = { ...GROUP_SETTINGS, order: 'all' } as const;
+  const webhook = { ...WEBHOOK, incarnation: group.incarnation };
+  void consumers.change({ action: 'delete', name: 'a' });
+  await cluster.advance(1000);
+  void consumers.change({ action: 'create', name: 'a', settings, position: 3, webhook });
+  await cluster.advance(1000);
+  assert.deepEqual(target.events, [1]);
+  await answer(200);
+  await cluster.advance(LIMITS.webhookRetryMs);
+  assert.deepEqual(target.events, [1, 4]);
+  assert.deepEqual([state()?.acknowledged, state()?.attempts], [0, []], 'the answer was to the deleted one');
+  void consumers.change({ action: 'delete', name: 'a' });
+  await cluster.commitIsKnown();
+  await answer(200);
+  await cluster.advance(60_000);
+  assert.deepEqual(target.events, [1, 4]);
+});
+
+test('a webhook of a stream that was restored sends nothing until it is resumed there', async () => {
+  const { target, cluster } = await withWebhook({}, { incarnation: 'that of the stream in the backup' });
+  await cluster.advance(60_000);
+  assert.deepEqual(target.events, []);
+  const { consumers, group } = cluster.stream(1);
+  void consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '', incarnation: group.incarnation } });
+  await cluster.commitIsKnown();
+  assert.deepEqual(target.events, [1]);
+});
+
+test('attempts are as far apart as back-off and the target say, and after the last the next event comes', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 4, backoffMs: 1000 });
+  const nextAfter = async (count: number): Promise<number> =>
+    await cluster.advanceUntil('it comes again', 60_000, () => target.sent.length === count);
+  for (const [attempt, backoffMs] of [1000, 2000].entries()) {
+    await answer(500);
+    const passedMs = await nextAfter(attempt + 2);
+    assert.ok(passedMs >= backoffMs * 0.7 && passedMs <= backoffMs * 1.3, `${passedMs} ms`);
+  }
+  await answer(503, { retryAfterMs: 30_000 });
+  assert.ok((await nextAfter(4)) >= 29_900);
+  await answer(500);
+  assert.deepEqual(target.events, [1, 1, 1, 1, 2]);
+  assert.deepEqual([state()?.parked, state()?.attempts?.length], [1, 4]);
+});
+
+test('a webhook that pauses sends nothing more, however soon the event would come again', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ backoffMs: 1, backoffMaxMs: 1 });
+  cluster.holds = () => true;
+  target.sent[0]?.answer(410);
+  // It is not in the log yet.
+  await cluster.advance(50);
+  assert.deepEqual([target.events, state()?.webhook.pausedFor], [[1], '']);
+  cluster.holds = () => false;
+  cluster.deliver();
+  await cluster.advance(1000);
+  assert.match(state()?.webhook.pausedFor ?? '', /^the target has answered 410/);
+  assert.deepEqual(target.events, [1]);
+  void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '' } });
+  await cluster.advance(1000);
+  await answer(200);
+  assert.deepEqual(target.events, [1, 1, 2]);
+});
+
+test('a webhook that is to pause with an undeliverable event keeps it, and does not park it', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 2 }, { onUndeliverable: 'pause' });
+  await answer(500);
+  await cluster.advance(2000);
+  await answer(500);
+  assert.match(state()?.webhook.pausedFor ?? '', /was sent 2 times in vain; at last: status 500$/);
+  assert.equal(state()?.parked, 0);
+  void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '' } });
+  await cluster.advance(1000);
+  assert.deepEqual(target.events, [1, 1, 1]);
+});
+
+test('a target that is away for an hour, while the leader changes, gets all events in order', async () => {
+  const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 30 });
+  const failFor = async (ms: number): Promise<void> => {
+    for (let passedMs = 0; passedMs < ms; ) {
+      const { length } = target.sent;
+      await answer(0, { error: 'connect ECONNREFUSED' });
+      for (; target.sent.length === length && passedMs < 2 * ms; passedMs += 5000) await cluster.advance(5000);
+    }
+  };
+  await failFor(30 * 60_000);
+  cluster.cut(1);
+  await cluster.elect(2);
+  await cluster.advance(LIMITS.webhookRetryMs);
+  await failFor(30 * 60_000);
+  const failures = target.sent.length - 1;
+  for (let event = 1; event <= 5; event++) await answer(200);
+  assert.deepEqual(target.events, [...Array.from({ length: failures }, () => 1), 1, 2, 3, 4, 5]);
+  // The attempt that was under way at the lost leader has no record.
+  assert.deepEqual([state(2)?.parked, state(2)?.attempts?.length], [0, failures - 1 + 5]);
+});

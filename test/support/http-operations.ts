@@ -1,0 +1,48 @@
+import { apiRoutes } from '../../src/http/api-routes.js';
+import type { Operation, Route } from '../../src/http/route.js';
+import { serviceOfNobody } from './untouchable.js';
+
+/** What can be asked of the API over HTTP, each with a path and the least that passes for a body. */
+export interface HttpOperation {
+  /** The same call over gRPC. */
+  readonly call: string;
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | undefined;
+}
+
+/** Those that the OpenAPI document tells of. */
+export function routesOfNobody(): (Route & { readonly operation: Operation })[] {
+  return apiRoutes(serviceOfNobody()).flatMap((route) => {
+    const { operation } = route;
+    return operation === undefined || operation.isSocket === true ? [] : { ...route, operation };
+  });
+}
+
+export function httpOperations(): HttpOperation[] {
+  return routesOfNobody().map(({ method, path, operation }) => {
+    const [type, schema] = Object.entries(operation.body ?? {})[0] ?? [];
+    return {
+      call: operation.call,
+      method,
+      path: pathLike(path),
+      headers: type === undefined ? {} : { 'content-type': type },
+      body: schema && JSON.stringify(leastOf(schema)),
+    };
+  });
+}
+
+/** With something in place of each name in braces. */
+export function pathLike(path: string): string {
+  return path.replace(/\{\w+\}/g, '1.1');
+}
+
+interface ObjectSchema {
+  readonly required?: readonly string[] | undefined;
+  readonly properties?: Readonly<Record<string, { readonly type?: unknown }>> | undefined;
+}
+
+export function leastOf({ required = [], properties = {} }: ObjectSchema): Record<string, unknown> {
+  return Object.fromEntries(required.map((key) => [key, properties[key]?.type === 'array' ? [] : '/a/b']));
+}

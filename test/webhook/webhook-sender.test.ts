@@ -1,0 +1,226 @@
+/** What a webhook's request is, where it may go, and what of an answer counts. */
+import assert from 'node:assert/strict';
+import type { lookup } from 'node:dns';
+import { afterEach, describe, it } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import type { Webhook } from '../../src/machine/stream/index.js';
+import type { WebhookAnswer } from '../../src/stream/index.js';
+import { AddressGuard, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
+import type { EventJson } from '../../src/wire/index.js';
+import { Receiver, verified } from '../support/receiver.js';
+import { until } from '../support/until.js';
+
+const SECRET = newSecret();
+const EVENT: EventJson = {
+  id: '0000000000000000000700001',
+  namespace: '/orders/7',
+  timestamp: '2026-01-02T03:04:05.678Z',
+  data: '{"total":12345678901234567890,"for":"Zoë"}',
+};
+
+const receivers: Receiver[] = [];
+afterEach(() => Promise.all(receivers.splice(0).map((receiver) => receiver.stop())));
+
+async function receiverOf(...answer: Parameters<typeof Receiver.start>): Promise<Receiver> {
+  const receiver = await Receiver.start(...answer);
+  receivers.push(receiver);
+  return receiver;
+}
+
+function send(
+  url: string,
+  webhook: Partial<Webhook> = {},
+  guard = guardOf('127.0.0.1'),
+  sender = new WebhookSender({ guard, userAgent: 'flotilla/test' }),
+): Promise<WebhookAnswer> {
+  const whole: Webhook = {
+    url,
+    format: 'json',
+    secrets: [{ secret: SECRET }],
+    timeoutMs: 5000,
+    maxRedirects: 0,
+    onUndeliverable: 'park',
+    pausedFor: '',
+    incarnation: '',
+    ...webhook,
+  };
+  return sender.post({ webhook: whole, event: EVENT, source: 'urn:flotilla:1' }, new AbortController().signal);
+}
+
+function guardOf(...networks: string[]): AddressGuard {
+  return new AddressGuard(networks.map(parseNetwork));
+}
+
+describe('webhook: request', () => {
+  it('is signed with every secret that has not ended, and has the event in our JSON form', async () => {
+    const receiver = await receiverOf();
+    const [older, ended] = [newSecret(), newSecret()];
+    const secrets = [
+      { secret: SECRET },
+      { secret: older, untilMs: Date.now() + 60_000 },
+      { secret: ended, untilMs: 1 },
+    ];
+    assert.deepEqual(await send(receiver.url, { secrets }), {
+      status: 204,
+      error: '',
+      answer: '',
+      retryAfterMs: undefined,
+    });
+    const [request] = receiver.requests;
+    assert.ok(request !== undefined);
+    for (const secret of [SECRET, older]) assert.deepEqual(verified(request, secret), EVENT);
+    assert.throws(() => verified(request, ended), /No matching signature/);
+    assert.equal(request.headers['content-type'], 'application/json');
+    assert.equal(request.id, EVENT.id);
+  });
+
+  it('has a CloudEvent where that is asked for, with JSON as it was written', async () => {
+    const receiver = await receiverOf();
+    await send(receiver.url, { format: 'cloudevents' });
+    const [request] = receiver.requests;
+    assert.equal(request?.headers['content-type'], 'application/cloudevents+json');
+    assert.equal(
+      request.body,
+      '{"specversion":"1.0","id":"0000000000000000000700001","source":"urn:flotilla:1","type":"event",' +
+        '"subject":"/orders/7","time":"2026-01-02T03:04:05.678Z","flotillaid":"0000000000000000000700001",' +
+        '"data":{"total":12345678901234567890,"for":"Zoë"}}',
+    );
+  });
+});
+
+describe('webhook: connection', () => {
+  it('is kept for the next request, and made anew where the target has closed it meanwhile', async () => {
+    const receiver = await receiverOf(() => 200);
+    const guard = guardOf('127.0.0.1');
+    const sender = new WebhookSender({ guard, userAgent: 'flotilla/test' });
+    const sendOne = async () => assert.equal((await send(receiver.url, {}, guard, sender)).status, 200);
+    for (let sent = 0; sent < 5; sent++) await sendOne();
+    assert.equal(receiver.connections, 1);
+    // Nothing has told the sender of it when it sends the next one.
+    const closing = sendOne();
+    receiver.closeConnections();
+    await closing;
+    assert.equal(receiver.requests.length, 6);
+    assert.equal(receiver.connections, 2);
+  });
+});
+
+describe('webhook: requests', () => {
+  it('are under way so many at a time, and the time of those that wait has not begun', async () => {
+    const held: (() => void)[] = [];
+    const receiver = await receiverOf(() => new Promise<number>((resolve) => held.push(() => resolve(204))));
+    const guard = guardOf('127.0.0.1');
+    const sender = new WebhookSender({ guard, userAgent: 'flotilla/test' });
+    const sendings = Array.from({ length: LIMITS.webhookRequests + 1 }, () => send(receiver.url, {}, guard, sender));
+    await until('all that may go have come', () => held.length === LIMITS.webhookRequests);
+    for (const answer of held) answer();
+    await until('the last one has come', () => held.length === sendings.length);
+    held.at(-1)?.();
+    assert.ok((await Promise.all(sendings)).every(({ status }) => status === 204));
+    assert.equal(receiver.mostAtOnce, LIMITS.webhookRequests);
+  });
+});
+
+describe('webhook: answer', () => {
+  it('is its status and its first KiB, however much comes, or how slowly', async () => {
+    const endless = await receiverOf(() => (response) => {
+      response.writeHead(500);
+      const fill = (): void => {
+        while (!response.destroyed && response.write('x'.repeat(10_000)));
+      };
+      response.on('drain', fill);
+      fill();
+    });
+    const long = await send(endless.url);
+    assert.deepEqual([long.status, long.answer], [500, 'x'.repeat(LIMITS.webhookAnswerBytes)]);
+    const binary = await receiverOf(
+      () => (response) => response.writeHead(500).end(Buffer.from('é\n\0\x1b\xff', 'latin1')),
+    );
+    assert.equal((await send(binary.url)).answer, '?\n???');
+    const hanging = await receiverOf(() => (response) => response.writeHead(200).write('half of'));
+    const half = await send(hanging.url);
+    assert.deepEqual([half.status, half.answer, half.error], [200, 'half of', '']);
+  });
+
+  it('is missing where the target is silent, closes the connection, or is not there', async () => {
+    const silent = await receiverOf(() => () => undefined);
+    assert.deepEqual(await send(silent.url, { timeoutMs: 50 }), {
+      status: 0,
+      error: 'no answer within 50 ms',
+      answer: '',
+    });
+    const closing = await receiverOf(() => (response) => response.destroy());
+    assert.deepEqual(await send(closing.url), { status: 0, error: 'socket hang up', answer: '' });
+    const { url } = closing;
+    await receivers.pop()?.stop();
+    assert.match((await send(url)).error, /^connect ECONNREFUSED 127\.0\.0\.1:/);
+  });
+
+  it('may ask for a pause, in seconds or by a date', async () => {
+    const busy = (value: string) => () => (response: import('node:http').ServerResponse) =>
+      response.writeHead(429, { 'retry-after': value }).end();
+    assert.equal((await send((await receiverOf(busy('7'))).url)).retryAfterMs, 7000);
+    const inAMinute = new Date(Date.now() + 60_000).toUTCString();
+    const { retryAfterMs = 0 } = await send((await receiverOf(busy(inAMinute))).url);
+    assert.ok(retryAfterMs > 50_000 && retryAfterMs <= 60_000, String(retryAfterMs));
+    assert.equal((await send((await receiverOf(busy('soon'))).url)).retryAfterMs, undefined);
+  });
+});
+
+describe('webhook: where it may go', () => {
+  it('public addresses, and those of networks that are allowed', () => {
+    const guard = guardOf('10.1.0.0/16', 'fd00::/8');
+    const allowed = ['8.8.8.8', '172.32.0.1', '2a00:1450:4001::1', '10.1.2.3', 'fd12::1', '::ffff:10.1.2.3'];
+    const refused =
+      '127.0.0.1 10.2.0.1 172.16.0.1 192.168.1.1 169.254.169.254 100.64.0.1 0.0.0.0 224.0.0.1 255.255.255.255 ' +
+      '::1 :: fe80::1 fe80::1%eth0 fc00::1 ff02::1 ::ffff:127.0.0.1 ::ffff:169.254.169.254 64:ff9b::7f00:1 ' +
+      '2002:7f00:1:: 2001:db8::1';
+    for (const address of allowed) assert.equal(guard.refusalOf(address), undefined, address);
+    for (const address of refused.split(' '))
+      assert.match(guard.refusalOf(address) ?? '', /no public address/, address);
+  });
+
+  it('an address, however it is spelled, and a name that leads to one, are refused without a connection', async () => {
+    const receiver = await receiverOf();
+    const guard = guardOf();
+    for (const host of ['127.0.0.1', '2130706433', '0x7f.1', '[::ffff:127.0.0.1]', 'localhost']) {
+      const { status, error } = await send(`http://${host}:${receiver.port}/`, {}, guard);
+      assert.deepEqual([status, /is no public address; --webhook-allow/.test(error)], [0, true], `${host}: ${error}`);
+    }
+    assert.equal(receiver.requests.length, 0);
+  });
+
+  it('a name is looked up once for each connection, and what was looked at is what is connected to', async () => {
+    const receiver = await receiverOf();
+    // The second time it leads to an address that is not allowed, as with DNS rebinding.
+    const answers = ['127.0.0.1', '127.0.0.2'];
+    const resolve = ((_: string, __: unknown, onResult: (error: null, found: unknown) => void) =>
+      onResult(null, [{ address: answers.shift(), family: 4 }])) as unknown as typeof lookup;
+    const guard = new AddressGuard([parseNetwork('127.0.0.1')], resolve);
+    const url = `http://rebinding.example:${receiver.port}/`;
+    assert.equal((await send(url, {}, guard)).status, 204);
+    assert.match((await send(url, {}, guard)).error, /^rebinding\.example: 127\.0\.0\.2 is no public address/);
+    assert.equal(receiver.requests.length, 1);
+  });
+
+  it('redirects are not followed, or only so many, and each is held against the same rules', async () => {
+    const target = await receiverOf();
+    const leadingTo = (location: string, status = 307) =>
+      receiverOf(() => (response) => response.writeHead(status, { location }).end());
+    const near = await leadingTo(target.url);
+    const unfollowed = await send(near.url);
+    assert.deepEqual([unfollowed.status, target.requests.length], [307, 0]);
+    assert.match(unfollowed.error, /where this webhook does not follow/);
+    assert.equal((await send(near.url, { maxRedirects: 1 })).status, 204);
+    const twice = await leadingTo(near.url);
+    assert.equal((await send(twice.url, { maxRedirects: 1 })).status, 307);
+    assert.equal((await send((await leadingTo(target.url, 302)).url, { maxRedirects: 5 })).status, 302);
+    const secret = await leadingTo(`http://127.0.0.2:${target.port}/`);
+    assert.match((await send(secret.url, { maxRedirects: 5 })).error, /^127\.0\.0\.2 is no public address/);
+    assert.match(
+      (await send((await leadingTo('file:///etc/passwd')).url, { maxRedirects: 5 })).error,
+      /no webhook may/,
+    );
+    assert.equal(target.requests.length, 1);
+  });
+});

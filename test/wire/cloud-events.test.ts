@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import fc from 'fast-check';
+import { actorId, counter } from '../../src/base/index.js';
+import type { Event, NewEvent } from '../../src/event/index.js';
+import {
+  cloudEventSource,
+  cloudEventToJson,
+  eventToJson,
+  newEventFromCloudEvent,
+  newEventFromHeaders,
+} from '../../src/wire/index.js';
+
+const REQUIRED = { specversion: '1.0', id: 'a1', source: 'https://shop.example', type: 'placed' };
+const SOURCE = cloudEventSource('i');
+
+const take = (attributes: Record<string, unknown>): NewEvent =>
+  newEventFromCloudEvent(JSON.stringify({ ...REQUIRED, ...attributes }), 'events[0]');
+const textOf = (event: NewEvent): string => Buffer.from(event.data).toString('utf8');
+const stored = (event: NewEvent): Event => ({
+  ...{ parentId: undefined, type: undefined, contentType: undefined, metadata: undefined, ...event },
+  id: { counter: counter(7), actor: actorId(1) },
+  timestampMs: 0,
+});
+const give = (event: NewEvent): string => cloudEventToJson(eventToJson(stored(event)), SOURCE);
+
+describe('CloudEvents', () => {
+  test('the subject is the namespace, or the source where there is none', () => {
+    assert.equal(take({ subject: '/orders/7' }).namespace, '/orders/7');
+    assert.equal(take({}).namespace, 'https://shop.example');
+    assert.equal(take({ subject: null }).namespace, 'https://shop.example');
+  });
+
+  test('one that comes goes out as it was, with its id in the stream', () => {
+    const attributes = {
+      ...{ subject: '/orders/7', time: '2026-01-31T12:00:00.5+01:00', dataschema: 'https://shop.example/placed' },
+      ...{ datacontenttype: 'application/vnd.shop+json', traceparent: '00-1-2-01', parentid: '3.1' },
+    };
+    assert.deepEqual(JSON.parse(give(take({ ...attributes, data: { total: 42 } }))), {
+      ...{ ...REQUIRED, ...attributes, parentid: '0000000000000000000300001' },
+      ...{ flotillaid: '0000000000000000000700001', data: { total: 42 } },
+    });
+  });
+
+  test('numbers keep the digits that they were written with', () => {
+    const data = '{"data":1.0,"account":12345678901234567890}';
+    const attributes = JSON.stringify({ list: 'no', ...REQUIRED }).slice(1, -1);
+    const text = `{${attributes}, "d\\u0061ta" : ${data} , "subject":"/a"}`;
+    const event = newEventFromCloudEvent(text, 'events[0]');
+    assert.equal(textOf(event), data);
+    assert.equal(event.contentType, 'application/json');
+    assert.ok(give(event).endsWith(`,"data":${data}}`));
+  });
+
+  test('data that is no JSON is the text, or the bytes', () => {
+    assert.equal(textOf(take({ datacontenttype: 'text/plain', data: 'a "b"' })), 'a "b"');
+    assert.equal(textOf(take({ data: 'a' })), '"a"');
+    assert.deepEqual([...take({ data_base64: '/w==' }).data], [0xff]);
+    const binary: NewEvent = { namespace: '/a', data: Uint8Array.of(0xff) };
+    assert.equal(JSON.parse(give(binary)).data_base64, '/w==');
+    // A reader takes it for a JSON text, which it is not: only bytes say what it is.
+    const broken: NewEvent = { namespace: '/a', data: Buffer.from('{'), contentType: 'application/json' };
+    assert.equal(JSON.parse(give(broken)).data_base64, 'ew==');
+  });
+
+  test('in binary mode headers are the attributes, with percent signs for what is not ASCII', () => {
+    const headers = {
+      ...{ host: 'x', 'content-type': 'text/csv', 'ce-specversion': '1.0', 'ce-id': 'a1', 'ce-type': 't' },
+      ...{ 'ce-source': '/s', 'ce-subject': '/caf%C3%A9', 'ce-tenant': '100%25' },
+    };
+    const event = newEventFromHeaders(headers, Buffer.from('1,2'));
+    assert.equal(event.namespace, '/café');
+    assert.equal(event.contentType, 'text/csv');
+    assert.deepEqual(Object.fromEntries(event.metadata ?? []), { 'ce-id': 'a1', 'ce-source': '/s', tenant: '100%' });
+    assert.throws(() => newEventFromHeaders({ ...headers, 'ce-tenant': '100%' }, event.data), /^.*ce-tenant: .*%25/);
+    assert.throws(() => newEventFromHeaders({ ...headers, 'ce-tenant': 'é' }, event.data), /^.*ce-tenant: /);
+    assert.throws(() => newEventFromHeaders({ 'ce-specversion': '1.0' }, event.data), /^.*ce-id: /);
+  });
+
+  for (const [attributes, message] of [
+    [{ specversion: '0.3' }, /events\[0\]\.specversion: only 1\.0/],
+    [{ id: '' }, /events\[0\]\.id: /],
+    [{ type: null }, /events\[0\]\.type: /],
+    [{ time: 'yesterday' }, /events\[0\]\.time: .*RFC 3339/],
+    [{ Tenant: 'x' }, /events\[0\]\."Tenant": /],
+    [{ tenant: {} }, /events\[0\]\."tenant": /],
+    [{ parentid: 'x' }, /events\[0\]\.parentid: /],
+    [{ data: 1, data_base64: '' }, /data and data_base64/],
+    [{ data_base64: '*' }, /data_base64: .*Base64/],
+    [{ datacontenttype: 'text/plain', data: 1 }, /events\[0\]\.data: it must be a string/],
+  ] as const)
+    test(`${JSON.stringify(attributes)} is refused with its place`, () => {
+      assert.throws(() => take(attributes), message);
+    });
+
+  test('what any event holds comes back from the CloudEvent that it becomes', () => {
+    const anyText = fc.string({ unit: 'binary', minLength: 1 });
+    const anyEvent = fc.record({
+      namespace: anyText,
+      type: anyText,
+      contentType: fc.constantFrom(undefined, 'application/json', 'text/plain', 'image/png'),
+      data: fc.oneof(
+        fc.uint8Array(),
+        fc.json().map((text) => Uint8Array.from(Buffer.from(text))),
+      ),
+    });
+    fc.assert(
+      fc.property(anyEvent, (event) => {
+        const { namespace, type, data } = newEventFromCloudEvent(give(event), 'events[0]');
+        assert.deepEqual([namespace, type, Buffer.from(data)], [event.namespace, event.type, Buffer.from(event.data)]);
+      }),
+    );
+  });
+});
