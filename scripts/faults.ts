@@ -3,21 +3,33 @@
  *
  * kill  SIGKILL of one node at a random moment under load, ROUNDS times (default 200); flotilla verify of its folder
  * each time
- * disk  a small tmpfs that fills under load and is freed, ROUNDS times (default 10), in turn with and without restarts
- * on the full disk,
- * three in a row, and up to the threshold or up to the last byte. Needs root. NODES: 1, 3, or 3-one: one of three has
- * the small disk
+ *
+ * disk  a small tmpfs that fills under load and is freed, ROUNDS times (default 10): in turn with and without restarts
+ * on the full disk, three in a row, and up to the threshold or up to the last byte. Needs root. NODES: 1, 3, or 3-one:
+ * one of three has the small disk
+ *
  * sync  fdatasync and fsync of one node fail from a random moment on, ROUNDS times (default 10). Needs Debian's
  * fiu-utils
- * slow-sync  every seventh sync of a thread takes 100 to 400 ms longer, for half a minute ROUNDS times (default 10),
- * under load and
- * with a consumer at each node that tails by a glob; before that, which syncs a receipt waits for. Needs Debian's
- * strace
+ *
+ * slow-sync  every seventh sync of a thread takes 50 to 1,000 ms longer, for half a minute ROUNDS times (default 10),
+ * under load and with a consumer at each node that tails by a glob; before that, which syncs a receipt waits for. Needs
+ * Debian's strace
+ *
  * pause  the leader and a follower in turn stand still (SIGSTOP) for 2 s to 5 min, ROUNDS times (default 40), under
  * load; each takes events within 10 s of going on
  *
- * Each ends with what the producers were told held against what every node gives out: nothing acknowledged is lost,
- * nothing is there that was refused, and all nodes' dumps are equal. Prints one JSON object a round.
+ * leader  the leader is killed, paused or cut off in one direction, ROUNDS times each (default 3): how long clients go
+ * without an answer at most
+ *
+ * streams  200 streams are made, written, read and deleted through ROUNDS kills of random nodes (default 50)
+ *
+ * group  eight members of a group answer each of ROUNDS events (default a million) with one event while members and
+ * leaders are killed; each has one answer at the end
+ *
+ * member  a member of a group stands still for ROUNDS seconds (default 300) under load; another one gets its events
+ *
+ * At the end what the producers were told is held against what every node gives out: nothing acknowledged is lost,
+ * nothing is there that was refused, and all nodes have the same. Prints one JSON object a round.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -29,8 +41,11 @@ import type { ClusterNode } from '../test/support/cluster-node.js';
 import { flotilla } from '../test/support/command-process.js';
 import { RecordedProducers } from '../test/support/recorded-producers.js';
 import { until } from '../test/support/until.js';
+import { groupWork, stoppedMember } from './faults/group-work.js';
+import { leaderOutages } from './faults/leader-outages.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
+import { streamLives } from './faults/stream-lives.js';
 
 /**
  * Size of the small disk, which holds what all the rounds write: where one of three has it, the other two go on taking
@@ -53,8 +68,19 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   sync,
   'slow-sync': (all, rounds) => slowSync(all, rounds, print),
   pause: async (all, rounds) => await settle(await pauses(all, rounds, print)),
+  leader: (_, rounds) => leaderOutages(rounds, print),
+  streams: (all, rounds) => streamLives(all, rounds, print),
+  group: (all, events) => groupWork(all, events, print),
+  member: (all, seconds) => stoppedMember(all, seconds, print),
 };
-const ROUNDS: Readonly<Record<string, number>> = { kill: 200, pause: 40 };
+const ROUNDS: Readonly<Record<string, number>> = {
+  kill: 200,
+  pause: 40,
+  leader: 3,
+  streams: 50,
+  group: 1_000_000,
+  member: 300,
+};
 const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
@@ -64,7 +90,7 @@ const shape: Shape = shapeName;
 const nodes = shape.startsWith('1') ? 1 : 3;
 /** Rounds of other kinds are over sooner so; a pause is held against what users have. */
 const QUICK = ['--segment-bytes', '1MiB', '--election-timeout', '400ms', '--heartbeat-interval', '50ms'];
-const cluster = await Cluster.plan({ nodes, args: kind === 'pause' ? [] : QUICK });
+const cluster = await Cluster.plan({ nodes, args: kind === 'pause' || kind === 'member' ? [] : QUICK });
 const mounts: string[] = [];
 try {
   await run(cluster, Number(times ?? ROUNDS[kind] ?? 10));

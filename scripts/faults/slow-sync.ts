@@ -14,7 +14,7 @@ import { RecordedProducers } from '../../test/support/recorded-producers.js';
 import { until } from '../../test/support/until.js';
 
 /** In turn, one a round. */
-const DELAYS_MS = [100, 400];
+const DELAYS_MS = [50, 100, 200, 400, 1000];
 const SLOW_NODES = [1, 2, 3];
 const ROUND_MS = 30_000;
 /** Records are synced by the first, and what a new segment needs by the second. */
