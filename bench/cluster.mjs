@@ -1,8 +1,10 @@
-// A three-node cluster of the built server in a scratch folder, for the benchmarks beside this file.
+// A cluster of the built server, of three nodes or `size`, in a scratch folder, for the benchmarks beside this file.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { openSync } from 'node:fs';
+import { openSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
+import http from 'node:http';
+import https from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,9 +12,10 @@ import { fileURLToPath } from 'node:url';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 
-export async function startCluster({ portBase = 7200, serverArguments = [] } = {}) {
+/** `ca`: the certificate of its authority, where `serverArguments` give it a key. */
+export async function startCluster({ portBase = 7200, size = 3, serverArguments = [], ca } = {}) {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-bench-'));
-  const ports = [0, 1, 2].map((offset) => portBase + offset);
+  const ports = Array.from({ length: size }, (_, offset) => portBase + offset);
   const hosts = ports.map((port) => `127.0.0.1:${port}`);
   const start = (position) => {
     const peers = hosts.filter((_, other) => other !== position).flatMap((host) => ['--peer-addr', host]);
@@ -38,7 +41,7 @@ export async function startCluster({ portBase = 7200, serverArguments = [] } = {
   const failed = children.map((child, position) =>
     once(child, 'exit').then(() => Promise.reject(new Error(`node ${position + 1} did not start; see ${directory}`))),
   );
-  await Promise.race([Promise.all(ports.map((port) => untilReady(port + 1000))), ...failed]);
+  await Promise.race([Promise.all(ports.map((port) => untilReady(port + 1000, undefined, ca))), ...failed]);
   for (const failure of failed) failure.catch(() => undefined);
   return {
     hosts,
@@ -54,12 +57,21 @@ export async function startCluster({ portBase = 7200, serverArguments = [] } = {
   };
 }
 
-export async function untilReady(httpPort, timeoutMs = 30_000) {
+export async function untilReady(httpPort, timeoutMs = 120_000, ca = undefined) {
   const deadline = Date.now() + timeoutMs;
   while (Date.now() < deadline) {
-    const response = await fetch(`http://127.0.0.1:${httpPort}/readyz`).catch(() => undefined);
-    if (response?.ok) return;
+    const request = (ca === undefined ? http : https).get({ host: '127.0.0.1', port: httpPort, path: '/readyz', ca });
+    const [response] = await once(request, 'response').catch(() => []);
+    if (response?.resume().statusCode === 200) return;
     await sleep(50);
   }
   throw new Error(`port ${httpPort} did not become ready`);
+}
+
+/** Processor time of these processes so far, in microseconds, all threads. */
+export function processorTimeUs(children) {
+  const threads = children.flatMap(({ pid }) =>
+    readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`),
+  );
+  return threads.reduce((sum, path) => sum + Number(readFileSync(`${path}/schedstat`, 'utf8').split(' ')[0]) / 1000, 0);
 }

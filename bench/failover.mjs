@@ -10,6 +10,7 @@ import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster, untilReady } from './cluster.mjs';
+import { print } from './slices.mjs';
 
 const ROUNDS = Number(process.argv[2] ?? process.env.BENCH_ROUNDS ?? 20);
 const PORT_BASE = Number(process.env.BENCH_PORT ?? 7300);
@@ -19,7 +20,6 @@ const QUIET_MS = 1000;
 const POLL_MS = 20;
 const payload = Buffer.alloc(128, 65);
 
-const print = (row) => process.stdout.write(`${JSON.stringify(row)}\n`);
 const round1 = (number) => Math.round(number * 10) / 10;
 
 /** Writers without end, and when each receipt came for a write that was sent when. */

@@ -16,6 +16,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { untilReady } from './cluster.mjs';
+import { print } from './slices.mjs';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 const PORT = 7300;
@@ -31,7 +32,6 @@ const directory = await mkdtemp(join(tmpdir(), 'flotilla-large-log-'));
 const SEGMENTS = join(directory, 'node-1', 'groups', '1', 'segments');
 const ORDERS = Array.from({ length: 100_000 }, order);
 const NAMESPACES = Array.from({ length: 100 }, (_, n) => `/s/a/${n}`);
-const print = (row) => process.stdout.write(`${JSON.stringify(row)}\n`);
 const run = promisify(execFile);
 const secondsSince = (start) => Number(((performance.now() - start) / 1000).toFixed(2));
 const client = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });

@@ -14,6 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { untilReady } from './cluster.mjs';
+import { print } from './slices.mjs';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 const EVENTS = Number(process.argv[2] ?? process.env.BENCH_EVENTS ?? 10_000_000);
@@ -23,7 +24,6 @@ const NAMESPACES = Array.from({ length: 100 }, (_, n) => `/sensors/${String(n).p
 const BATCH_EVENTS = 480;
 const payload = Buffer.alloc(128, 65);
 
-const print = (row) => process.stdout.write(`${JSON.stringify(row)}\n`);
 const round = (number, digits = 3) => Number(number.toFixed(digits));
 const medianOf = (rows, name) => rows.map((row) => row[name]).sort((a, b) => a - b)[Math.floor(rows.length / 2)];
 

@@ -4,9 +4,9 @@
 // sixth and more for as long as they run, so each load is measured on several pairs of new clusters. For each load it
 // prints the quartiles, over the pairs, of this checkout's rate divided by the other's, and the same of the processor
 // time that the nodes spend on an event (there, more than 1 is worse). One JSON object a line.
-import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { processorTimeUs } from './cluster.mjs';
 
 const [otherCheckout, pairs = '8', ...wanted] = process.argv.slice(2);
 if (otherCheckout === undefined) {
@@ -37,14 +37,6 @@ async function startSide(checkout, portBase) {
 }
 
 const event = (number) => ({ namespace: `/s/a/${number % 10}`, data: payload });
-
-/** Processor time of a cluster's nodes so far, in microseconds, all threads. */
-function processorTimeUs({ cluster }) {
-  const threads = cluster.children.flatMap(({ pid }) =>
-    readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`),
-  );
-  return threads.reduce((sum, path) => sum + Number(readFileSync(`${path}/schedstat`, 'utf8').split(' ')[0]) / 1000, 0);
-}
 
 async function produce(side, { concurrency, batch }, isOver) {
   const startMs = performance.now();
@@ -85,11 +77,11 @@ async function measurePair(sides, run) {
   for (let round = 0; round < ROUNDS; round++) {
     // Whoever goes first in one round goes second in the next.
     for (const which of round % 2 === 0 ? [0, 1] : [1, 0]) {
-      const costBeforeUs = processorTimeUs(sides[which]);
+      const costBeforeUs = processorTimeUs(sides[which].cluster.children);
       const startMs = performance.now();
       totals[which].events += await run(sides[which]);
       totals[which].elapsedMs += performance.now() - startMs;
-      totals[which].costUs += processorTimeUs(sides[which]) - costBeforeUs;
+      totals[which].costUs += processorTimeUs(sides[which].cluster.children) - costBeforeUs;
     }
   }
   return totals.map(({ events, elapsedMs, costUs }) => ({

@@ -7,6 +7,7 @@
 // it.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
+import { print } from './slices.mjs';
 
 const payload = Buffer.alloc(128, 65);
 const NAMESPACES = Array.from({ length: 10 }, (_, n) => `/s/a/${n}`);
@@ -54,8 +55,6 @@ async function consume(client, total) {
 }
 
 const after = (duration) => (elapsedMs) => elapsedMs >= duration * 1000;
-
-const print = (row) => process.stdout.write(`${JSON.stringify(row)}\n`);
 
 const cluster = await startCluster();
 try {

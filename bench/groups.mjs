@@ -1,0 +1,211 @@
+// Usage: npm run setup && node bench/groups.mjs [ROUNDS]
+// A consumer group beside a plain read of the same events, and beside a pull consumer of NATS JetStream with explicit
+// acknowledgements: three replicas on loopback, events of 128 bytes in 10,000 namespaces, one process that consumes.
+// Each round reads the same events plainly, with one member and with eight, then with JetStream's consumer; a row has
+// events a second and the processor time that nodes and client take for an event, and the last rows are the medians of
+// the ratios. At the end a tail, and eight members, follow a producer that appends as fast as it can.
+// The machine's speed drifts: only the ratios last.
+//
+// JetStream takes part where `nats-server` is on the PATH (Debian's package has that name), and where its makers'
+// client is installed beside this checkout or named by NATS_CLIENT, a folder in which somebody has run
+// `npm install @nats-io/jetstream@3 @nats-io/transport-node@3`.
+import { spawn, spawnSync } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { FlotillaClient } from '../dist/src/client/index.js';
+import { processorTimeUs, startCluster } from './cluster.mjs';
+import { print } from './slices.mjs';
+
+const rounds = Number(process.argv[2] ?? 3);
+const EVENTS = Number(process.env.BENCH_EVENTS ?? 200_000);
+const NAMESPACES = 10_000;
+const BATCH_EVENTS = 500;
+/** Events that a member deals with at once, and that JetStream's client asks for. */
+const CONCURRENCY = Number(process.env.BENCH_CONCURRENCY ?? 500);
+const payload = Buffer.alloc(128, 65);
+
+/** Runs `consume`, which resolves with how many events it has seen, and prints what that took. */
+async function measure(label, children, consume) {
+  const nodesUs = processorTimeUs(children);
+  const client = process.cpuUsage();
+  const startMs = performance.now();
+  const seen = await consume();
+  const elapsedMs = performance.now() - startMs;
+  if (seen < EVENTS) throw new Error(`${label}: ${seen} events came of ${EVENTS}`);
+  const { user, system } = process.cpuUsage(client);
+  const perEvent = (us) => Number((us / seen).toFixed(1));
+  const eventsPerSecond = Math.round((seen / elapsedMs) * 1000);
+  const costs = {
+    nodesUsPerEvent: perEvent(processorTimeUs(children) - nodesUs),
+    clientUsPerEvent: perEvent(user + system),
+  };
+  print({ consume: label, eventsPerSecond, ...costs });
+  return eventsPerSecond;
+}
+
+async function readPlainly(client) {
+  let seen = 0;
+  for await (const event of client.read({ consistency: 'confirmed' })) if (event.data.length === 128) seen++;
+  return seen;
+}
+
+/** Every event is acknowledged, and the acknowledgement committed, when this resolves. */
+async function readAsGroup(client, name, members) {
+  const stop = new AbortController();
+  let seen = 0;
+  const handler = ({ event }) => {
+    if (event.data.length === 128 && ++seen === EVENTS) stop.abort();
+  };
+  const group = client.group(name);
+  const options = { concurrency: CONCURRENCY, signal: stop.signal };
+  await Promise.all(Array.from({ length: members }, () => group.run(handler, options)));
+  const { acknowledged } = await group.info();
+  if (acknowledged !== EVENTS) throw new Error(`${acknowledged} events are acknowledged of ${EVENTS}`);
+  return seen;
+}
+
+async function fill(client) {
+  for (let at = 0; at < EVENTS; at += BATCH_EVENTS)
+    await client.append(
+      Array.from({ length: BATCH_EVENTS }, (_, n) => ({
+        namespace: `/orders/${(at + n) % NAMESPACES}`,
+        data: payload,
+      })),
+    );
+}
+
+/** Both begin at the end of the stream, and are done when they have what is appended meanwhile. */
+async function tailPlainly(client) {
+  const { lastId: startAfter } = await client.stream();
+  const filled = fill(client);
+  let seen = 0;
+  for await (const event of client.tail({ startAfter })) if (event.data.length === 128 && ++seen === EVENTS) break;
+  await filled;
+  return seen;
+}
+
+async function tailAsGroup(client, name) {
+  await client.group(name, { start: 'end' }).create();
+  const [seen] = await Promise.all([readAsGroup(client, name, 8), fill(client)]);
+  return seen;
+}
+
+async function startFlotilla() {
+  const cluster = await startCluster({ portBase: 7800 });
+  const client = new FlotillaClient({ hosts: cluster.hosts });
+  await fill(client);
+  return {
+    plain: () => measure('plain read', cluster.children, () => readPlainly(client)),
+    tail: () => measure('tail', cluster.children, () => tailPlainly(client)),
+    tailingGroup: (round) => measure('tail of 8 members', cluster.children, () => tailAsGroup(client, `t${round}`)),
+    group: (round, members) =>
+      measure(`group, ${members} ${members === 1 ? 'member' : 'members'}`, cluster.children, () =>
+        readAsGroup(client, `g${round}-${members}`, members),
+      ),
+    async stop() {
+      await client.close();
+      await cluster.stop();
+    },
+  };
+}
+
+/** The client of NATS's makers, or undefined where JetStream can't take part. */
+async function natsClient() {
+  if (spawnSync('nats-server', ['--version']).error !== undefined) return undefined;
+  const require = createRequire(join(resolve(process.env.NATS_CLIENT ?? import.meta.dirname), 'here.js'));
+  const load = (name) => import(pathToFileURL(require.resolve(name)).href);
+  try {
+    return { ...(await load('@nats-io/jetstream')), ...(await load('@nats-io/transport-node')) };
+  } catch {
+    return undefined;
+  }
+}
+
+async function startNats({ connect, jetstream, jetstreamManager, AckPolicy }) {
+  const directory = await mkdtemp(join(tmpdir(), 'flotilla-bench-nats-'));
+  const routes = [1, 2, 3].map((n) => `nats://127.0.0.1:${7850 + n}`).join(', ');
+  const children = [];
+  for (const n of [1, 2, 3]) {
+    const file = join(directory, `${n}.conf`);
+    const cluster = `cluster { name: c, listen: "127.0.0.1:${7850 + n}", routes: [${routes}] }`;
+    const store = `jetstream { store_dir: "${join(directory, String(n))}" }`;
+    await writeFile(file, `server_name: n${n}\nlisten: "127.0.0.1:${7840 + n}"\n${store}\n${cluster}\n`);
+    children.push(spawn('nats-server', ['-c', file], { stdio: 'ignore' }));
+  }
+  const connection = await connect({ servers: '127.0.0.1:7841', waitOnFirstConnect: true });
+  const manager = await untilItWorks(() => jetstreamManager(connection));
+  await untilItWorks(() =>
+    manager.streams.add({ name: 'S', subjects: ['orders.*'], num_replicas: 3, storage: 'file' }),
+  );
+  const js = jetstream(connection);
+  for (let at = 0; at < EVENTS; at += BATCH_EVENTS)
+    await Promise.all(
+      Array.from({ length: BATCH_EVENTS }, (_, n) => js.publish(`orders.${(at + n) % NAMESPACES}`, payload)),
+    );
+  const consume = async (name) => {
+    await manager.consumers.add('S', { durable_name: name, ack_policy: AckPolicy.Explicit, max_ack_pending: 65_536 });
+    const consumer = await js.consumers.get('S', name);
+    let seen = 0;
+    for await (const message of await consumer.consume({ max_messages: CONCURRENCY })) {
+      if (message.data.length === 128) seen++;
+      message.ack();
+      if (seen === EVENTS) break;
+    }
+    while ((await consumer.info()).num_ack_pending > 0) await sleep(1);
+    return seen;
+  };
+  return {
+    consume: (round) => measure('JetStream, pull, explicit ack', children, () => consume(`c${round}`)),
+    async stop() {
+      await connection.close();
+      for (const child of children) child.kill('SIGKILL');
+      await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+    },
+  };
+}
+
+/** JetStream has no leader at first. */
+async function untilItWorks(call) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await call();
+    } catch (error) {
+      if (attempt === 50) throw error;
+      await sleep(200);
+    }
+  }
+}
+
+const nats = await natsClient();
+if (nats === undefined) console.error('JetStream is left out: the head of this file says what it needs');
+const running = [];
+try {
+  const flotilla = await startFlotilla();
+  running.push(flotilla);
+  const peer = nats && (await startNats(nats));
+  if (peer !== undefined) running.push(peer);
+  const ratios = { 'one member / plain read': [], 'eight members / plain read': [] };
+  if (peer !== undefined) Object.assign(ratios, { 'one member / JetStream': [], 'eight members / JetStream': [] });
+  for (let round = 1; round <= rounds; round++) {
+    const plain = await flotilla.plain();
+    const one = await flotilla.group(round, 1);
+    const jetstream = await peer?.consume(round);
+    const eight = await flotilla.group(round, 8);
+    ratios['one member / plain read'].push(one / plain);
+    ratios['eight members / plain read'].push(eight / plain);
+    ratios['one member / JetStream']?.push(one / jetstream);
+    ratios['eight members / JetStream']?.push(eight / jetstream);
+  }
+  const tailing = [];
+  for (let round = 1; round <= rounds; round++)
+    tailing.push((await flotilla.tailingGroup(round)) / (await flotilla.tail()));
+  ratios['eight members / tail, under a producer'] = tailing;
+  for (const [ratio, values] of Object.entries(ratios))
+    print({ ratio, median: Number(values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)].toFixed(2)) });
+} finally {
+  for (const each of running) await each.stop();
+}

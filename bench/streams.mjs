@@ -1,0 +1,129 @@
+// Usage: npm run setup && node bench/streams.mjs [STREAMS [NODES]] (default: 1000 3)
+// Nodes on loopback with so many streams, each on all of them, in which nothing happens. Prints one JSON object a
+// line: how long it took to make them; what each node then takes of processor time (as a share of one core, over
+// BENCH_SECONDS, default 30), memory and open files; how soon a node is ready again that was stopped; and how soon
+// every stream has a leader again after the node that leads most was killed. Processor time hardly depends on what else
+// runs on the machine; all other times do, and the load average stands beside them.
+import { once } from 'node:events';
+import { readdirSync, readFileSync } from 'node:fs';
+import { loadavg } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaClient } from '../dist/src/client/index.js';
+import { processorTimeUs, startCluster, untilReady } from './cluster.mjs';
+
+const STREAMS = Number(process.argv[2] ?? 1000);
+const POSITIONS = Array.from({ length: Number(process.argv[3] ?? 3) }, (_, position) => position);
+const SECONDS = Number(process.env.BENCH_SECONDS ?? 30);
+const PORT_BASE = Number(process.env.BENCH_PORT ?? 7400);
+const CREATED_AT_ONCE = 8;
+/** Compilers, garbage collectors and the comparison of clocks come to rest. */
+const SETTLE_MS = 15_000;
+const POLL_MS = 50;
+const SETTLED_WITHIN_MS = 180_000;
+
+const print = (row) => process.stdout.write(`${JSON.stringify({ ...row, load: Math.round(loadavg()[0]) })}\n`);
+const since = (startMs) => Math.round(performance.now() - startMs);
+const httpPort = (position) => PORT_BASE + position + 1000;
+
+async function create(client) {
+  const names = Array.from({ length: STREAMS }, (_, n) => `stream-${n + 1}`);
+  const work = async () => {
+    for (let name = names.pop(); name !== undefined; name = names.pop()) await client.createStream(name);
+  };
+  await Promise.all(Array.from({ length: CREATED_AT_ONCE }, work));
+}
+
+/** What a node's metrics say of its groups. */
+async function figuresOf(position) {
+  const text = await (await fetch(`http://127.0.0.1:${httpPort(position)}/metrics`)).text();
+  const read = (metric) =>
+    Number(
+      text
+        .split('\n')
+        .find((line) => line.startsWith(`${metric} `))
+        ?.split(' ')[1],
+    );
+  return {
+    groups: read('flotilla_raft_groups'),
+    quiesced: read('flotilla_raft_quiesced_groups'),
+    led: read('flotilla_streams{role="leader"}'),
+    leaderless: read('flotilla_streams_without_leader'),
+  };
+}
+
+async function untilAll(positions, isTrue) {
+  const startMs = performance.now();
+  for (;;) {
+    const figures = await Promise.all(positions.map(figuresOf));
+    if (isTrue(figures)) return since(startMs);
+    if (since(startMs) > SETTLED_WITHIN_MS)
+      throw new Error(`still not after ${SETTLED_WITHIN_MS} ms: ${JSON.stringify(figures)}`);
+    await sleep(POLL_MS);
+  }
+}
+
+const allAreLed = (figures) =>
+  figures.every(({ leaderless }) => leaderless === 0) && figures.reduce((sum, { led }) => sum + led, 0) === STREAMS + 1;
+const allHaveQuiesced = (figures) => figures.every(({ groups, quiesced }) => groups === quiesced);
+
+function residentMiB({ pid }) {
+  return Math.round(Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) / 1024);
+}
+
+async function measureIdle({ children }) {
+  await sleep(SETTLE_MS);
+  const before = children.map((child) => processorTimeUs([child]));
+  await sleep(SECONDS * 1000);
+  const percent = children.map((child, at) => (processorTimeUs([child]) - before[at]) / SECONDS / 10_000);
+  print({
+    idle: STREAMS,
+    percentOfACore: Number(percent.reduce((sum, each) => sum + each, 0).toFixed(2)),
+    perNode: percent.map((each) => Number(each.toFixed(2))),
+    residentMiB: children.map(residentMiB),
+    openFiles: children.map(({ pid }) => readdirSync(`/proc/${pid}/fd`).length),
+  });
+}
+
+async function end(child, signal) {
+  const ended = once(child, 'exit');
+  child.kill(signal);
+  await ended;
+}
+
+async function killMostLeading({ children }) {
+  const led = (await Promise.all(POSITIONS.map(figuresOf))).map((figures) => figures.led);
+  const lost = led.indexOf(Math.max(...led));
+  await end(children[lost], 'SIGKILL');
+  const others = POSITIONS.filter((position) => position !== lost);
+  print({ killed: STREAMS, led: led[lost], ledAgainMs: await untilAll(others, allAreLed) });
+}
+
+const cluster = await startCluster({ portBase: PORT_BASE, size: POSITIONS.length });
+try {
+  const client = new FlotillaClient({ hosts: cluster.hosts });
+  const startMs = performance.now();
+  const startUs = processorTimeUs(cluster.children);
+  await create(client);
+  print({
+    created: STREAMS,
+    ms: since(startMs),
+    processorMs: Math.round((processorTimeUs(cluster.children) - startUs) / 1000),
+  });
+  await client.close();
+  await untilAll(POSITIONS, allHaveQuiesced);
+  await measureIdle(cluster);
+
+  await end(cluster.children[0], 'SIGTERM');
+  const restartMs = performance.now();
+  cluster.restart(0);
+  await untilReady(httpPort(0));
+  print({
+    restarted: STREAMS,
+    readyMs: since(restartMs),
+    processorMs: Math.round(processorTimeUs([cluster.children[0]]) / 1000),
+  });
+  await untilAll(POSITIONS, (figures) => allAreLed(figures) && allHaveQuiesced(figures));
+  if (POSITIONS.length > 1) await killMostLeading(cluster);
+} finally {
+  await cluster.stop();
+}
