@@ -31,6 +31,8 @@ export const TIME_LIMITS = {
   farewellMs: 1000,
   /** How long a new stream may take to get its first settings, before its outcome counts as unknown. */
   streamCreationMs: 10_000,
+  /** How long the deletion of a stream waits for its replicas to hear of it. */
+  streamDeletionMs: 5000,
   /** How long a change of the members may take before its outcome counts as unknown. */
   memberChangeMs: 10_000,
   /** How often the leader looks, at most, whether a stream holds more than its settings allow … */

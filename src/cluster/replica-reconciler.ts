@@ -41,14 +41,15 @@ export class ReplicaReconciler extends ReconcilingLoop {
   protected override async step(): Promise<StepOutcome> {
     const { cluster, storage, isLetGo, begin, onFatal } = this.options;
     try {
-      for (const group of leftOver(cluster.state, storage.groups())) await this.remove(group);
+      const kept = [...storage.groups(), ...storage.retiredGroups()];
+      for (const group of leftOver(cluster.state, kept)) await this.remove(group);
       for (const { group } of this.stored) begin(group);
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // This node may lag behind: a stream that was deleted must not begin anew.
       await cluster.group.confirmReadIndex();
       const made = await Promise.allSettled(this.missing.map((entry) => this.make(entry)));
       for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
-      for (const entry of this.abandoned) if (await isLetGo(entry)) await this.remove(entry.group);
+      for (const entry of this.abandoned) if (await isLetGo(entry)) await this.retire(entry.group);
       return this.movedAway.length === 0 ? 'done' : 'later';
     } catch (error) {
       if (error instanceof FlotillaError) throw error;
@@ -92,6 +93,12 @@ export class ReplicaReconciler extends ReconcilingLoop {
       membership: membershipFor(self, placement),
     });
     begin(group);
+  }
+
+  private async retire(group: GroupId): Promise<void> {
+    const { storage, end } = this.options;
+    end(group);
+    await storage.retireGroup(group);
   }
 
   private async remove(group: GroupId): Promise<void> {

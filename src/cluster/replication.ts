@@ -85,10 +85,13 @@ export class Replication {
     this.groups = new GroupHost({ ...options, self: self.actor, instance: self.instance });
     this.cluster = new Cluster({ group: this.groups.add(hosted(CLUSTER_GROUP), ON_CLUSTER_GROUP), clock });
     this.streams = new StreamHost({ ...options, groups: this.groups });
-    // Nothing in the catalogue is needed for them: without a leader of the cluster streams go on.
+    // Streams go on without a leader of the cluster. Only a stream of which a crash has made this node forget waits for
+    // the catalogue, which has its first settings.
+    const { state } = this.cluster;
     for (const group of storage.groups()) {
-      const isUnfinished = streamOf(this.cluster.state, group)?.restoredBy !== undefined;
-      if (group !== CLUSTER_GROUP && !isUnfinished) this.streams.add(this.hostedStream(group));
+      const entry = streamOf(state, group);
+      const isKnown = entry === undefined ? state.clusterId === '' : entry.restoredBy === undefined;
+      if (group !== CLUSTER_GROUP && isKnown) this.streams.add(this.hostedStream(group));
     }
   }
 
@@ -149,7 +152,8 @@ export class Replication {
     const { cluster, streams } = this;
     const { self, clock } = this.options;
     const asked = cluster.state.streams.filter(
-      (entry) => isHeldBy(entry, self.actor) && (only === undefined || entry.group === only),
+      (entry) =>
+        isHeldBy(entry, self.actor) && (only === undefined ? entry.restoredBy === undefined : entry.group === only),
     );
     const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
     const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
@@ -158,8 +162,7 @@ export class Replication {
   }
 
   private takesPart(group: GroupId): boolean {
-    const here = this.streams.get(group)?.group;
-    return here?.leader !== undefined && !here.members.hasLeft;
+    return this.streams.get(group)?.group.members.takesPart === true;
   }
 
   /** Whether the others do without this node's replica of a stream, as one of them says. */

@@ -35,6 +35,17 @@ export class Members {
     return core.configurations.all.some(({ index, configuration }) => index > 0 && names(configuration));
   }
 
+  /** This node is a voter. A new replica is none until it has caught up. */
+  get votes(): boolean {
+    return this.parts.core.mayCampaign;
+  }
+
+  /** This node leads, or a leader still speaks to it. A learner that is removed half-way never reads of its removal. */
+  get takesPart(): boolean {
+    const { core, clock } = this.parts;
+    return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
+  }
+
   /**
    * The node that the log means by this actor, by the latest configuration that names it: a leader goes on for a while
    * with a server that has just left, and must not take the next one of its actor id for it. Undefined: none does.

@@ -1,6 +1,6 @@
 import type { ActorId, Counter, FlotillaError, GroupId, LogIndex, Seat, TimeBound } from '../base/index.js';
 import type { MachineKind, StateMachine } from '../machine/index.js';
-import type { HardState, Message, TermStart } from '../raft/index.js';
+import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
 import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
 
 /**
@@ -52,6 +52,8 @@ export interface RecoveredGroup {
   readonly incarnation: string;
   /** The kind of state machine that the group runs. */
   readonly machine: string;
+  /** Where the log of an earlier replica on this node ended: see {@link GroupFolder.retireGroup}. */
+  readonly deletedLog?: LastEntry | undefined;
 }
 
 /** The log of one Raft group, for reading. Writing is node-wide: {@link Storage.persist}. */
@@ -125,7 +127,14 @@ export interface GroupFolder {
   groups(): readonly GroupId[];
   /** Makes an empty group, durably: a crash leaves all of it, or nothing. */
   createGroup(created: NewGroup): Promise<unknown>;
-  /** Gives up all that is stored of a group that takes part no more. A crash leaves all of it, or nothing. */
+  /**
+   * Deletes the log of a group that goes on elsewhere, and keeps a tombstone: a later replica on this node begins with
+   * its term and vote, and is told where its log ended.
+   */
+  retireGroup(id: GroupId): Promise<void>;
+  /** The groups that have a tombstone. */
+  retiredGroups(): readonly GroupId[];
+  /** Gives up all that is stored of a group that has ended, its tombstone too. A crash leaves all of a log, or none. */
   removeGroup(id: GroupId): Promise<void>;
 }
 

@@ -12,7 +12,14 @@ import {
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type RecoveredGroup, systemClock } from '../group/index.js';
-import { CLUSTER_KIND, ClusterMachine, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
+import {
+  type CatalogueEntry,
+  CLUSTER_KIND,
+  ClusterMachine,
+  type ClusterState,
+  isHeldBy,
+  streamOf,
+} from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
@@ -230,13 +237,12 @@ export class ClusterMember {
         `stream "${entry.name}" is being restored by actor ${entry.restoredBy}; nothing was done. Where that has ` +
           'ended, restore it again, or delete it',
       );
-    // A replica that moves away serves for as long as it knows a leader: that may be itself.
-    if (entry === undefined || isHeldBy(entry, options.self.actor) || stream?.group.leader !== undefined) return stream;
+    if (entry === undefined || isServedBy(stream, entry, options.self.actor)) return stream;
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
-    const holders = this.members.filter(({ actor }) => isHeldBy(entry, actor));
+    const others = this.members.filter(({ actor }) => actor !== options.self.actor);
     throw new StreamElsewhere(
       entry,
-      holders.sort((a, b) => isAway(a) - isAway(b)),
+      others.sort((a, b) => isAway(a) - isAway(b)),
     );
   }
 
@@ -353,4 +359,11 @@ function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElec
   });
   space.onPressure((level) => replication.groups.diskPressureChanged(level));
   return replication;
+}
+
+/** A new replica serves once it has caught up, and a replica that moves away for as long as the group needs it. */
+function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
+  if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
+  const { votes, takesPart } = replica.group.members;
+  return replica.group.role === 'leader' || (votes && (takesPart || isHeldBy(entry, self)));
 }

@@ -263,6 +263,7 @@ export class FlotillaNode implements Inside {
       isLinked: (seat) => member?.links.isLinkedWith(seat) === true,
       addressOf: (actor) => this.addressOf(actor),
       vouch: (claim) => vouch(NodeKey.fromSecret(secret), clusterId, claim),
+      catchUp: async () => await this.requireMember().replication.catchUp(),
       hasLetGo: async (seat, group) => await this.requireMember().replication.hasLetGo(seat, group),
       formWithout: (addresses) => this.requireFormation().formWithout(addresses),
     };

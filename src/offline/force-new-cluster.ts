@@ -118,7 +118,9 @@ async function begin(folder: StoppedFolder, clusterId: string): Promise<NewClust
   const { path, identity, disk } = folder;
   const { logs, streams } = await heldBy(folder);
   const memberships = [...logs.values()].map((log) => latestOf(log.memberships));
-  if (!memberships.every((membership) => isMember(membership, identity)))
+  // Other streams may have been on their way to this node, or away from it.
+  const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
+  if (!everywhere.every((log) => isMember(latestOf(log.memberships), identity)))
     throw refused(`${path} is no member of its cluster, as far as its log tells: recover another survivor`);
   if (memberships.every((membership) => isOnlyVoter(membership, identity.actor)))
     throw refused(`${path} needs nobody else to go on: start it, there is nothing to recover from`);

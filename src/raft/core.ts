@@ -115,6 +115,10 @@ export class RaftCore {
     this.server.hasStaleIdentity = hasStaleIdentity;
   }
 
+  get mayCampaign(): boolean {
+    return this.server.mayCampaign;
+  }
+
   /** What the leader knows each other member to hold; undefined where this server does not lead. */
   matchIndexes(): Map<ActorId, LogIndex> | undefined {
     const { leading } = this;

@@ -102,13 +102,17 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
   // The message may have been late: a leader that has quiesced must hear that this server is awake again.
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
+  // A late heartbeat may speak of the log that this server has deleted.
+  const commitIndex = server.isBehindDeletedLog(server.log)
+    ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
+    : message.commitIndex;
   // The leader names only what this server once acknowledged. If it is not here any more, acknowledged data is lost,
   // and no vote of this server may be trusted.
   assert(
-    message.commitIndex <= server.log.lastIndex,
-    `entry ${message.commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}`,
+    commitIndex <= server.log.lastIndex,
+    `entry ${commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}`,
   );
-  advanceCommit(server, message.commitIndex);
+  advanceCommit(server, commitIndex);
   const quiesced = agreesToQuiesce(server, from, message);
   if (message.round > 0 || wasQuiesced)
     server.send(from, {

@@ -6,6 +6,17 @@ export interface TermStart {
   readonly index: LogIndex;
 }
 
+/** Where a log ends. */
+export interface LastEntry {
+  readonly lastIndex: LogIndex;
+  readonly lastTerm: Term;
+}
+
+/** Whether one log is less up to date than another (dissertation, section 3.6.1). */
+export function isBehind(one: LastEntry, other: LastEntry): boolean {
+  return one.lastTerm < other.lastTerm || (one.lastTerm === other.lastTerm && one.lastIndex < other.lastIndex);
+}
+
 /**
  * All that consensus knows of the log: where it begins and ends, and the first
  * index of each term. That is enough for the log matching check, for elections
@@ -53,7 +64,7 @@ export class LogShape {
 
   /** Whether a log that ends with this entry holds at least as much (dissertation, section 3.6.1). */
   isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
-    return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last);
+    return !isBehind({ lastIndex, lastTerm }, this);
   }
 
   append(index: LogIndex, termOfEntry: Term): void {

@@ -1,7 +1,7 @@
 import { type ActorId, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
 import { type Configuration, type IndexedConfiguration, IndexedHistory, isVoter } from './configuration.js';
 import { Durability, type HardState, type Outbound } from './durability.js';
-import { LogShape, type TermStart } from './log-shape.js';
+import { isBehind, type LastEntry, LogShape, type TermStart } from './log-shape.js';
 import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
 
@@ -109,6 +109,8 @@ export interface CoreOptions {
   readonly lastIndex: LogIndex;
   readonly configurations: readonly IndexedConfiguration[];
   readonly commitIndex: LogIndex;
+  /** Where this server's log ended when it left the group and deleted it. Absent: it never did. */
+  readonly deletedLog?: LastEntry | undefined;
 }
 
 /** What a server knows. Only the handlers in the neighbouring files change it. */
@@ -141,6 +143,7 @@ export class ServerState {
   /** The configurations mean another server by this one's name: one that had the name before it. */
   hasStaleIdentity = false;
   private hardState: HardState;
+  private readonly deletedLog: LastEntry | undefined;
 
   constructor(options: CoreOptions) {
     this.self = options.self;
@@ -149,6 +152,7 @@ export class ServerState {
     this.nowMs = options.nowMs;
     this.diskPressure = options.diskPressure ?? 'ok';
     this.hardState = options.hardState;
+    this.deletedLog = options.deletedLog;
     this.log = new LogShape(options.begin, options.termStarts, options.lastIndex);
     this.configurations = new IndexedHistory(options.configurations);
     this.durability = new Durability(options.lastIndex);
@@ -183,11 +187,19 @@ export class ServerState {
    * forgotten everything.
    */
   get mayCampaign(): boolean {
-    if (this.hasStaleIdentity) return false;
+    if (this.hasStaleIdentity || this.isBehindDeletedLog(this.log)) return false;
     return (
       isVoter(this.configuration, this.self) ||
       isVoter(this.configurations.asOf(this.commitIndex).configuration, this.self)
     );
+  }
+
+  /**
+   * A server that has deleted its log votes as if it still had it, for others and for itself: it has acknowledged those
+   * entries, and a majority of an old configuration may count on that (section 3.6.1; Kudu's "tombstoned voting").
+   */
+  isBehindDeletedLog(log: LastEntry): boolean {
+    return this.deletedLog !== undefined && isBehind(log, this.deletedLog);
   }
 
   get leader(): ActorId | undefined {

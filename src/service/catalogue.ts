@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Caller } from '../base/index.js';
 import {
@@ -53,10 +54,13 @@ interface DeleteRequest {
 
 /** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
 export class Catalogue {
-  readonly delete: LeaderCall<DeleteRequest, void>;
   /** Rejects with NOT_FOUND where the stream is not being restored any more. */
   readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
-  private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, void>;
+  /** Answers with the incarnation. */
+  private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
+  /** Answers with the members that had the stream. */
+  private readonly deleteAtLeader: LeaderCall<DeleteRequest, readonly ActorId[]>;
+  private readonly catchUp: LeaderCall<NodeRequest, void>;
   private readonly takesEvents: LeaderCall<NodeRequest, void>;
   private readonly streams: Streams;
   private readonly view: () => ClusterView;
@@ -81,7 +85,13 @@ export class Catalogue {
       isRead: true,
       run: (request) => this.takesEventsHere(request),
     });
-    this.delete = leader.defineOn(find, {
+    this.catchUp = leader.defineAt(() => this.cluster, {
+      name: 'streams.catchUp',
+      action: 'manage',
+      isRead: true,
+      run: () => view().catchUp(),
+    });
+    this.deleteAtLeader = leader.defineOn(find, {
       name: 'streams.delete',
       action: 'manage',
       run: (cluster, request) => this.deleteHere(cluster, request),
@@ -112,14 +122,51 @@ export class Catalogue {
     }
   }
 
+  /**
+   * Resolves when so many replicas are gone that the rest are no majority. Replicas that have not heard of the deletion
+   * would go on acknowledging events, which their producers mean for the next stream of that name.
+   */
+  async delete(caller: Caller, { stream }: DeleteRequest): Promise<void> {
+    const holders = await this.deleteAtLeader(caller, { stream });
+    const left = new Set(holders);
+    const over = new AbortController();
+    const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
+    const isEnough = (): boolean => 2 * left.size <= holders.length;
+    const asking = holders.map(async (actor) => {
+      if (await this.hasCaughtUp(caller, { stream, actor }, over.signal)) left.delete(actor);
+      if (isEnough()) over.abort();
+    });
+    await Promise.race([Promise.all(asking), once(over.signal, 'abort')]).finally(() => clearTimeout(late));
+    if (isEnough()) return;
+    throw new FlotillaError(
+      'OUTCOME_UNKNOWN',
+      `stream ${JSON.stringify(stream)} is deleted, but actor ${[...left].join(' and actor ')} can't be reached. If ` +
+        'they run, they may take events for it until they hear of this: stop them before you use the name again',
+    );
+  }
+
+  private async hasCaughtUp(caller: Caller, request: NodeRequest, signal: AbortSignal): Promise<boolean> {
+    for (; !signal.aborted; await sleep(LIMITS.reconnectBackoffMs)) {
+      try {
+        await this.catchUp(caller, request, signal);
+        return true;
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+      }
+    }
+    return false;
+  }
+
   /** Takes a name for a stream that this node fills from now on; nobody can use it before {@link endRestore}. */
   async beginRestore(
     caller: Caller,
     request: Pick<CreateStreamRequest, 'stream' | 'replicas'>,
   ): Promise<CatalogueEntry> {
     const restoredBy = this.view().self.actor;
-    await this.createAtLeader(caller, { ...request, restoredBy });
-    return this.entryNamed(request.stream);
+    const incarnation = await this.createAtLeader(caller, { ...request, restoredBy });
+    const entry = this.entryNamed(request.stream);
+    if (entry.incarnation === incarnation) return entry;
+    throw new FlotillaError('ALREADY_EXISTS', `another restore has taken the name "${entry.name}"`);
   }
 
   async list(): Promise<readonly StreamSummary[]> {
@@ -173,26 +220,29 @@ export class Catalogue {
     return requireCluster(this.view());
   }
 
-  private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<void> {
+  private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<readonly ActorId[]> {
     requireName(name);
     // The leader may be new, and not know all of the streams yet.
     await cluster.group.confirmReadIndex();
-    await cluster.deleteStream(this.entryNamed(name).group);
+    const { group, placement, restoredBy } = this.entryNamed(name);
+    await cluster.deleteStream(group);
+    return restoredBy === undefined ? (placement?.replicas ?? []) : [];
   }
 
   private async createHere(
     cluster: Cluster,
     { stream: name, replicas = 0, settings, restoredBy }: CreateStreamRequest & Partial<RestoreRequest>,
-  ): Promise<void> {
+  ): Promise<string> {
     requireName(name);
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
     const initialSettings = initialSettingsOf(settings);
     const { self, isLinked } = this.view();
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
+    const incarnation = randomBytes(16).toString('hex');
     await cluster.createStream({
       name,
-      incarnation: randomBytes(16).toString('hex'),
+      incarnation,
       replicas: replicas === 0 ? LIMITS.streamReplicasDefault : replicas,
       away: cluster.state.members
         .filter((member) => member.actor !== self.actor && !isLinked(member))
@@ -200,6 +250,7 @@ export class Catalogue {
       ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
       ...(restoredBy === undefined ? {} : { restoredBy }),
     });
+    return incarnation;
   }
 }
 

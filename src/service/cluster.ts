@@ -18,6 +18,8 @@ export interface ClusterView extends MembersView {
   readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
   /** Those that this node has a replica of. */
   readonly streams: readonly Stream[];
+  /** As `Replication.catchUp`, of this node. */
+  readonly catchUp: () => Promise<void>;
   /** As `Replication.hasLetGo`, of this node. */
   readonly hasLetGo: (seat: Seat, group?: GroupId) => Promise<boolean>;
   /** Lets the cluster form without founders that don't answer at these addresses. */

@@ -59,14 +59,18 @@ export class Elsewhere {
     const { group } = stream;
     let leader = this.leaders.get(group);
     if (leader === undefined) {
-      leader = this.askFor(caller, stream);
+      leader = this.askFor(caller, stream, stream.holders).catch(() => this.askFor(caller, stream, stream.others));
       this.leaders.set(group, leader);
       setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
     }
     return leader;
   }
 
-  private async askFor(caller: Caller, { stream, holders, message }: StreamElsewhere): Promise<ActorId> {
+  private async askFor(
+    caller: Caller,
+    { stream, message }: StreamElsewhere,
+    holders: readonly ActorId[],
+  ): Promise<ActorId> {
     const answered = new AbortController();
     const replicas: ActorId[] = [];
     const questions = holders.map(async (holder) => {

@@ -11,7 +11,7 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import type { HostedGroup } from '../group/index.js';
-import { type ClusterState, isDrained } from '../machine/cluster/index.js';
+import { type ClusterState, isDrained, streamOf } from '../machine/cluster/index.js';
 import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
@@ -26,7 +26,7 @@ export interface MembersView {
   /** The stream `default`; undefined while the cluster is still forming. */
   readonly stream: Stream | undefined;
   /** The groups of this node, that of the cluster included. */
-  readonly groups: readonly Pick<HostedGroup, 'membership'>[];
+  readonly groups: readonly Pick<HostedGroup, 'id' | 'membership'>[];
   /** Whether this node's link to this very node is open. */
   readonly isLinked: (seat: Seat) => boolean;
   readonly addressOf: (actor: ActorId | undefined) => string | undefined;
@@ -69,7 +69,7 @@ function requireDispensable(view: MembersView, predecessor: Member): void {
       'NOT_READY',
       `actor ${actor} is still linked as it was before; nothing was changed: try again`,
     );
-  for (const { membership } of view.groups) requireQuorum(membership, membership, view, actor);
+  for (const { membership } of groupsOfAllMembers(view)) requireQuorum(membership, membership, view, actor);
   requireQuorumWithout(view, actor);
 }
 
@@ -82,6 +82,7 @@ export async function removeMember(view: MembersView, id: number): Promise<reado
   const cluster = leading(view.cluster, view);
   const member = await findMember(cluster, actor);
   requireQuorumWithout(view, actor);
+  requireMovable(view, cluster.state, actor);
   await cluster.remove({ actor, instance: member.instance });
   return cluster.group.members.committed.voters;
 }
@@ -153,9 +154,32 @@ function leading<Led extends { readonly group: Pick<HostedGroup, 'role' | 'leade
   throw new FlotillaError('NOT_LEADER', 'this node does not lead; nothing was changed: ask the leader', { leader });
 }
 
+function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
+  const { state } = requireCluster(view);
+  return view.groups.filter(({ id }) => streamOf(state, id)?.placement === undefined);
+}
+
+/** Only a majority of a stream's replicas can copy it to another member. The member that leaves counts, if it runs. */
+function requireMovable({ self, isLinked }: MembersView, { members, streams }: ClusterState, leaving: ActorId): void {
+  const there = members.filter((member) => member.actor === self.actor || isLinked(member)).map(({ actor }) => actor);
+  const stuck = streams.filter(({ placement }) => {
+    const { replicas = [] } = placement ?? {};
+    return (
+      replicas.includes(leaving) && 2 * replicas.filter((actor) => there.includes(actor)).length <= replicas.length
+    );
+  });
+  const [first] = stuck;
+  if (first === undefined) return;
+  throw new FlotillaError(
+    'QUORUM_AT_RISK',
+    `stream "${first.name}"${stuck.length > 1 ? ` and ${stuck.length - 1} more` : ''} can't be moved away from actor ` +
+      `${leaving}: too few replicas can be reached. Nothing was changed: bring them back, or delete the stream`,
+  );
+}
+
 /** Each group that names a member must be able to go on without it. */
 function requireQuorumWithout(view: MembersView, actor: ActorId): void {
-  for (const { membership } of view.groups) {
+  for (const { membership } of groupsOfAllMembers(view)) {
     if (!membership.members.some((seat) => seat.actor === actor)) continue;
     const { voters, learners } = membership;
     if (isJoint(membership) || (voters.length === 1 && voters.includes(actor) && learners.length > 0))

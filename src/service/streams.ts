@@ -1,6 +1,6 @@
 import { type ActorId, FlotillaError, type GroupId, type Member } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
-import type { CatalogueEntry } from '../machine/cluster/index.js';
+import { type CatalogueEntry, isHeldBy } from '../machine/cluster/index.js';
 import type { StreamSettings } from '../machine/stream/index.js';
 import type { Stream, StreamGroup } from '../stream/index.js';
 
@@ -15,21 +15,27 @@ interface WithLeader {
   readonly group: Pick<StreamGroup, 'leader'>;
 }
 
-/** This node has no replica of the stream, and others have. */
+/** This node has no replica of the stream, or one that has not caught up, and others have. */
 export class StreamElsewhere extends FlotillaError {
   readonly stream: string;
   readonly group: GroupId;
+  /** The members that the catalogue names. */
   readonly holders: readonly ActorId[];
+  /** The rest: a stream that moves may still be there. */
+  readonly others: readonly ActorId[];
 
-  /** Those first that can be reached. */
-  constructor({ name, group }: CatalogueEntry, holders: readonly Member[]) {
-    const where = holders.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
-    super('NOT_LEADER', `stream "${name}" is not on this node; nothing was done: ask one of ${where}`, {
-      leader: holders[0]?.address,
+  /** `members`: all but this node, those first that can be reached. */
+  constructor(entry: CatalogueEntry, members: readonly Member[]) {
+    const holders = members.filter(({ actor }) => isHeldBy(entry, actor));
+    const named = holders.length > 0 ? holders : members;
+    const where = named.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
+    super('NOT_LEADER', `stream "${entry.name}" is not on this node; nothing was done: ask one of ${where}`, {
+      leader: named[0]?.address,
     });
-    this.stream = name;
-    this.group = group;
+    this.stream = entry.name;
+    this.group = entry.group;
     this.holders = holders.map(({ actor }) => actor);
+    this.others = members.map(({ actor }) => actor).filter((actor) => !this.holders.includes(actor));
   }
 }
 

@@ -205,6 +205,8 @@ export function watched(
     groups: () => storage.groups(),
     group: (id) => storage.group(id),
     createGroup: (created) => storage.createGroup(created),
+    retireGroup: (id) => storage.retireGroup(id),
+    retiredGroups: () => storage.retiredGroups(),
     removeGroup: (id) => storage.removeGroup(id),
     close: () => storage.close(),
   };

@@ -27,21 +27,17 @@ import {
   bytesOf,
   createGroupFiles,
   findGroups,
+  type GroupSettings,
   type GroupStore,
   mergeByGroup,
   openGroup,
   Scrubber,
+  Tombstones,
   unfinishedPathOf,
   WriteQueue,
 } from './log/index.js';
 import { NamespaceIndexer } from './namespace-index/index.js';
-import {
-  type DatabaseSettings,
-  type Healing,
-  type HealingObserver,
-  OpenDatabaseCache,
-  UNOBSERVED,
-} from './segment/index.js';
+import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } from './segment/index.js';
 
 export interface StorageOptions {
   readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'>;
@@ -79,7 +75,7 @@ export async function openStorage(options: StorageOptions): Promise<LevelStorage
 /** {@link Storage} in files and databases, one database a segment. */
 export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring {
   private readonly directory: StorageOptions['directory'];
-  private readonly settings: DatabaseSettings;
+  private readonly settings: GroupSettings;
   private readonly isDiskOk: () => boolean;
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
@@ -121,6 +117,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       clock,
       segmentBytes,
       machines,
+      tombstones: new Tombstones(disk, directory.groupsPath),
       openDatabases: new OpenDatabaseCache(clock, fail),
       nameFilters: new ByteBudget(LIMITS.nameFilterBytes),
       indexer: indexing ? this.indexer : undefined,
@@ -132,7 +129,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
   /** @internal */
   async openGroups(): Promise<void> {
-    const groups = await findGroups(this.settings.disk, this.directory.groupsPath);
+    const groups = await findGroups(this.settings, this.directory.groupsPath);
     const opened = await Promise.allSettled(groups.map((id) => this.opening.run(() => this.open(id))));
     for (const outcome of opened) if (outcome.status === 'rejected') throw outcome.reason;
   }
@@ -240,11 +237,29 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     };
   }
 
+  /** See `GroupFolder`. */
+  async retireGroup(id: GroupId): Promise<void> {
+    await this.lastWriteTo(id);
+    const written = this.settings.tombstones.write(id, this.storeOf(id).tombstone);
+    await this.untilDone(written.then(() => this.remove(id)));
+  }
+
+  retiredGroups(): GroupId[] {
+    return this.settings.tombstones.groups();
+  }
+
   /** See `GroupFolder`. Readers of it are told that the storage is closed. */
   async removeGroup(id: GroupId): Promise<void> {
-    // Calls are carried out in order: behind this one, none is left that writes to the group.
-    await this.persist([{ group: id, records: [] }]);
-    await this.untilDone(this.remove(id));
+    if (this.stores.has(id)) {
+      await this.lastWriteTo(id);
+      await this.untilDone(this.remove(id));
+    }
+    await this.untilDone(this.settings.tombstones.remove(id));
+  }
+
+  /** Calls are carried out in order: behind this one, none is left that writes to the group. */
+  private lastWriteTo(id: GroupId): Promise<void> {
+    return this.persist([{ group: id, records: [] }]);
   }
 
   /** The storage is not closed before it has ended. */

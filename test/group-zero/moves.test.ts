@@ -1,196 +1,93 @@
-/**
- * Streams move as members join and leave, while nodes crash. At no moment a stream has fewer voters than it had, and
- * afterwards each node has the replicas that the catalogue gives it, and no others.
- */
+/** Streams that move: orders of events that a search at random hardly meets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, type GroupId, groupId, seededRandom } from '../../src/base/index.js';
-import type { Cluster } from '../../src/cluster/index.js';
-import { memberOf } from '../support/group-parts.js';
+import { actorId, groupId, logIndex, present } from '../../src/base/index.js';
+import { CLUSTER_GROUP } from '../../src/cluster/index.js';
+import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
+import type { Letter } from '../../src/sim/process.js';
+import { fateOf, memberOf } from '../support/group-parts.js';
 import { batch, TestCluster } from '../support/test-cluster.js';
 
-const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 10);
-const STREAMS = 6;
-const FOUNDERS = [1, 2, 3];
-const JOINING = [4, 5];
-const REPLICAS = 3;
-/** It is on every member. */
-const DEFAULT = groupId(1);
+const STREAM = groupId(2);
+const WITHIN_MS = 20_000;
 
-class Run {
-  readonly cluster: TestCluster;
-  readonly counts = { crashes: 0, appended: 0 };
-  private readonly random: () => number;
-  private readonly acknowledged = new Map<GroupId, number>();
+const isOfStream = (letter: Letter): boolean => 'group' in letter && letter.group === STREAM;
 
-  constructor(seed: number) {
-    this.random = seededRandom(seed);
-    this.cluster = new TestCluster({
-      founders: FOUNDERS,
-      spares: JOINING,
-      reconciles: true,
-      // Some are down for longer, and their replicas move as well.
-      replaceAfterMs: 1500,
-      quiescence: true,
-      random: seededRandom(seed + 2 ** 20),
-    });
-  }
-
-  async begin(): Promise<void> {
-    await this.cluster.advanceUntil('group 0 is led', 20_000, () => this.leader !== undefined);
-    for (let made = 0; made < STREAMS; made++) {
-      const created = { name: `stream-${made}`, incarnation: 'b'.repeat(32), replicas: REPLICAS, away: [] };
-      await this.done(() => this.leader?.createStream(created));
-    }
-    await this.agree();
-  }
-
-  async join(actor: number): Promise<void> {
-    const member = memberOf(actorId(actor));
-    this.cluster.start(actor);
-    await this.done((attempt) =>
-      this.leader?.takeIn(member, { ...member, index: 100 * actor + attempt, by: 'key', signature: 'it' }),
-    );
-  }
-
-  async leave(actor: number): Promise<void> {
-    const isMember = (): boolean => this.leader?.state.members.some((each) => each.actor === actor) !== false;
-    for (let rounds = 0; isMember() && rounds < 100; rounds++) {
-      this.leader
-        ?.remove(memberOf(actorId(actor)))
-        .catch((error: unknown) => assert.ok(error instanceof FlotillaError));
-      await this.work(1000);
-    }
-    assert.ok(!isMember(), `actor ${actor} has left`);
-    this.cluster.crash(actor, 'refused');
-  }
-
-  /** Appends to all streams, and crashes one node at a time, each for a moment. */
-  async work(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += 100) {
-      this.append();
-      if (this.random() < 0.05) await this.crash();
-      await this.pass(100);
-    }
-  }
-
-  private async pass(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += 10) {
-      await this.cluster.advance(10);
-      this.requireVoters();
-    }
-  }
-
-  private async crash(): Promise<void> {
-    const actors = [...this.cluster.nodes.keys()];
-    const actor = actors[Math.floor(this.random() * actors.length)] ?? 1;
-    this.cluster.crash(actor, 'refused');
-    this.counts.crashes++;
-    await this.pass(this.random() * 3000);
-    this.cluster.start(actor);
-  }
-
-  private append(): void {
-    for (const { streams } of this.cluster.nodes.values())
-      for (const stream of streams.all) {
-        const { group } = stream;
-        if (group.role !== 'leader' || group.id === DEFAULT) continue;
-        stream.submit(batch()).then(
-          ({ firstCounter }) => {
-            this.counts.appended++;
-            this.acknowledged.set(group.id, Math.max(firstCounter, this.acknowledged.get(group.id) ?? 0));
-          },
-          (error: unknown) => assert.ok(error instanceof FlotillaError),
-        );
-      }
-  }
-
-  /** By the latest committed configuration that a running node knows. */
-  private requireVoters(): void {
-    for (const { streams } of this.cluster.nodes.values())
-      for (const { group } of streams.all) {
-        if (group.id === DEFAULT || group.role !== 'leader') continue;
-        const { voters } = group.members.committed;
-        assert.ok(voters.length >= REPLICAS, `group ${group.id} has the voters ${voters}`);
-      }
-  }
-
-  async agree(): Promise<void> {
-    for (let rounds = 0; this.disagreement !== undefined && rounds < 300; rounds++) await this.pass(200);
-    assert.equal(this.disagreement, undefined);
-    for (const [group, counter] of this.acknowledged)
-      for (const { streams } of this.cluster.nodes.values()) {
-        const stream = streams.get(group);
-        if (stream !== undefined) assert.ok(stream.state.nextCounter > counter, `group ${group} has lost an event`);
-      }
-  }
-
-  private async done(run: (attempt: number) => Promise<unknown> | undefined): Promise<void> {
-    let isDone = false;
-    for (let attempt = 0; !isDone && attempt < 100; attempt++) {
-      run(attempt)?.then(
-        () => {
-          isDone = true;
-        },
-        (error: unknown) => {
-          assert.ok(error instanceof FlotillaError);
-          if (error.code === 'ALREADY_EXISTS') isDone = true;
-        },
-      );
-      await this.pass(500);
-    }
-    assert.ok(isDone);
-  }
-
-  private get leader(): Cluster | undefined {
-    const clusters = [...this.cluster.nodes.values()].map(({ cluster }) => cluster);
-    return clusters
-      .filter(({ group, state }) => group.role === 'leader' && state.clusterId !== '')
-      .sort((a, b) => b.group.term - a.group.term)[0];
-  }
-
-  get disagreement(): string | undefined {
-    const { leader, cluster } = this;
-    if (leader === undefined) return 'nobody leads the cluster';
-    for (const node of cluster.nodes.values()) {
-      const held = leader.state.streams.filter(
-        ({ placement }) => placement === undefined || placement.replicas.includes(node.actor),
-      );
-      const wanted = [0, ...held.map(({ group }) => group)].join();
-      const onDisk = node.storage.groups().toSorted((a, b) => a - b);
-      if (onDisk.join() !== wanted) return `node ${node.actor} has groups ${onDisk}, not ${wanted}`;
-      for (const { group, placement } of held) {
-        const hosted = node.groups.group(group);
-        if (placement === undefined || hosted === undefined) continue;
-        if (hosted.leader !== placement.leader) return `${hosted.leader} leads group ${group}, not ${placement.leader}`;
-        const { voters, outgoing, learners } = hosted.membership;
-        const parts = [voters, outgoing, learners].map((each) => each.join()).join(';');
-        if (parts !== `${placement.replicas.join()};;`) return `group ${group} has ${parts}, not ${placement.replicas}`;
-      }
-    }
-    return undefined;
-  }
+/** Five nodes. Node 5 leads the cluster, and the stream begins on the nodes with the lowest actor ids. */
+async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster> {
+  const cluster = new TestCluster({
+    founders: [1, 2, 3, 4, 5],
+    reconciles: true,
+    replaceAfterMs: 1000,
+    segmentRecords: 100,
+  });
+  const leader = cluster.node(5).cluster;
+  await cluster.advanceUntil('the cluster is founded', WITHIN_MS, () => leader.state.clusterId !== '', 5);
+  fateOf(leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, away: [], ...created }));
+  await cluster.advanceUntil('the stream is made', WITHIN_MS, () => has(cluster, 1));
+  return cluster;
 }
 
-test(`${SEEDS} histories of streams that move among crashes lose no voter and no event`, async (context) => {
-  const total = { crashes: 0, appended: 0 };
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const run = new Run(seed);
-    try {
-      await run.begin();
-      for (const actor of JOINING) {
-        await run.join(actor);
-        await run.work(2000);
-      }
-      await run.agree();
-      await run.leave(2);
-      await run.agree();
-      for (const node of run.cluster.nodes.values()) assert.deepEqual(node.fatal, []);
-    } catch (error) {
-      throw new Error(`seed ${seed}`, { cause: error });
-    }
-    for (const what of ['crashes', 'appended'] as const) total[what] += run.counts[what];
+function has(cluster: TestCluster, actor: number): boolean {
+  return cluster.node(actor).storage.groups().includes(STREAM);
+}
+
+async function untilVoters(cluster: TestCluster, voters: string): Promise<void> {
+  await cluster.advanceUntil(`the voters are ${voters}`, WITHIN_MS, () => {
+    const { members, leader } = cluster.stream(2, STREAM).group;
+    return leader !== undefined && `${members.committed.voters}${members.committed.outgoing}` === voters;
+  });
+}
+
+/** The catalogue takes the replica of a member that runs. */
+function moveAwayFrom(cluster: TestCluster, actor: number): void {
+  const { group } = cluster.node(5).cluster;
+  fateOf(group.execute(clusterCommand('member-away', group.self, { ...memberOf(actorId(actor)), isAway: true })));
+}
+
+test('a replica that has come back empty does not elect a node that believes in the members of long ago', async () => {
+  const cluster = await withStream();
+  await untilVoters(cluster, '1,2,3');
+  cluster.crash(3, 'refused');
+  await untilVoters(cluster, '1,2,4');
+  moveAwayFrom(cluster, 1);
+  await cluster.advanceUntil('node 1 has deleted its replica', WITHIN_MS, () => !has(cluster, 1));
+
+  // Nodes 1 and 3 hear of the stream only from each other, and node 3 hears nothing of the catalogue.
+  const isOld = (actor: number): boolean => actor === 1 || actor === 3;
+  cluster.loses = (letter) => (isOfStream(letter) ? isOld(letter.from) !== isOld(letter.to) : letter.to === 3);
+  moveAwayFrom(cluster, 4);
+  await cluster.advanceUntil('node 1 has a replica again', WITHIN_MS, () => has(cluster, 1));
+  cluster.start(3);
+  await cluster.advance(3000);
+  const appended = fateOf(cluster.stream(3, STREAM).submit(batch()));
+  await cluster.advance(1000);
+  assert.notEqual(appended.state, 'resolved', 'a second majority has acknowledged an event');
+  assert.equal(cluster.stream(1, STREAM).group.leader, undefined);
+});
+
+test('a learner that is removed before it has copied anything deletes its replica', async () => {
+  const cluster = await withStream();
+  await untilVoters(cluster, '1,2,3');
+  cluster.loses = (letter) => isOfStream(letter) && letter.to === 4 && letter.message?.type === 'append';
+  moveAwayFrom(cluster, 3);
+  const knowsLeader = (): boolean => cluster.node(4).groups.group(STREAM)?.leader !== undefined;
+  await cluster.advanceUntil('node 4 is a learner', WITHIN_MS, knowsLeader);
+  assert.equal(cluster.stream(4, STREAM).group.members.votes, false);
+  moveAwayFrom(cluster, 4);
+  await cluster.advanceUntil('node 4 has deleted its replica', WITHIN_MS, () => !has(cluster, 4));
+});
+
+test('a stream gets its first settings although all its nodes crash before it has a leader', async () => {
+  const cluster = await withStream({ initialSettings: { maxEvents: 5 } });
+  for (const actor of [1, 2, 3]) {
+    const disk = present(cluster.node(actor).storage.disks.get(CLUSTER_GROUP), 'every node has group 0');
+    assert.equal(cluster.stream(actor, STREAM).state.settings, undefined);
+    cluster.crash(actor, 'refused');
+    // The commit index reaches the disk with the next write.
+    disk.commitIndex = logIndex(disk.records.findIndex(({ kind }) => kind === 'stream'));
   }
-  context.diagnostic(JSON.stringify(total));
-  assert.ok(total.crashes > SEEDS && total.appended > 100 * SEEDS, JSON.stringify(total));
+  for (const actor of [1, 2, 3]) cluster.start(actor);
+  const maxEvents = (): number | undefined => cluster.node(1).streams.get(STREAM)?.state.settings?.maxEvents;
+  await cluster.advanceUntil('the settings are in force', WITHIN_MS, () => maxEvents() === 5);
 });

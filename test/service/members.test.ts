@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { type MembersView, removeMember, takeInMember } from '../../src/service/members.js';
+import { type MembersView, removeMember, requireCluster, takeInMember } from '../../src/service/members.js';
 import { fateOf, memberOf } from '../support/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/test-cluster.js';
 
@@ -79,14 +79,15 @@ test('the refusal of a removal names whom it takes, also where that is the one t
   const { view, other } = await viewOf(() => []);
   const members = [view.self, other].sort((a, b) => a.actor - b.actor);
   const voters = members.map(({ actor }) => actor);
-  const two = { ...view, groups: [{ membership: { voters, outgoing: [], learners: [], members } }] };
+  const two = { ...view, groups: [{ id: groupId(0), membership: { voters, outgoing: [], learners: [], members } }] };
   const message = new RegExp(`\\(${voters.join(', ')}\\), actor ${other.actor} can't be reached.*bring it back$`);
   await assert.rejects(removeMember(two, other.actor), { code: 'QUORUM_AT_RISK', message });
 });
 
 test('a second removal waits for the first', async () => {
   const { view, other } = await viewOf((other, third) => [other, third]);
-  const groups = view.groups.map(({ membership }) => ({
+  const groups = view.groups.map(({ id, membership }) => ({
+    id,
     membership: { ...membership, voters: membership.voters.slice(1), outgoing: membership.voters },
   }));
   await assert.rejects(removeMember({ ...view, groups }, other.actor), { code: 'MEMBERSHIP_CHANGING' });
@@ -106,4 +107,20 @@ test('a member is asked of the leader of group 0 only', async () => {
   const { cluster, view, other } = await viewOf(OTHER_IS_GONE);
   const elsewhere = { ...view, cluster: cluster.node(other.actor).cluster, addressOf: () => 'leader:3000' };
   await assert.rejects(removeMember(elsewhere, other.actor), { code: 'NOT_LEADER', leader: 'leader:3000' });
+});
+
+test('a member leaves with the only replica of a stream while it runs, and not while it is away', async () => {
+  const { cluster, view, other } = await viewOf((other, third) => [other, third]);
+  for (const name of ['a', 'b', 'c'])
+    fateOf(requireCluster(view).createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, away: [] }));
+  await cluster.advance(2000);
+  const without: MembersView = { ...view, isLinked: ({ actor }) => actor !== other.actor };
+  await assert.rejects(removeMember(without, other.actor), {
+    code: 'QUORUM_AT_RISK',
+    message: /^stream "[abc]" can't/,
+  });
+  const groups = [...cluster.node(view.self.actor).groups.all];
+  const removed = fateOf(removeMember({ ...view, groups }, view.self.actor));
+  await cluster.advanceUntil('the leader has left', 10_000, () => removed.state !== 'pending');
+  assert.equal(removed.state, 'resolved', removed.code);
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cp, readdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
+import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
 import type { NewGroup } from '../../src/group/index.js';
 import { FailingDisk } from './failing-disk.js';
 import {
@@ -105,4 +105,27 @@ test('a group that is being removed is there whole or not at all', async (t) => 
   );
   assert.equal(found.at(0), true);
   assert.equal(found.at(-1), false);
+});
+
+test('a replica that comes back has the vote of the one that left, and knows where its log ended', async (t) => {
+  const dir = await scratchDirectory(t);
+  const { group } = COMING;
+  const hardState = { term: term(4), vote: actorId(2) };
+  let node = await newNode(t, dir, SEGMENT_BYTES);
+  await node.storage.createGroup(COMING);
+  await node.storage.persist([{ group, records: new RecordChain().addMany(5), hardState }]);
+  // The second replica leaves before it has copied anything.
+  for (const _ of ['first', 'second']) {
+    await node.storage.retireGroup(group);
+    assert.deepEqual(await foldersIn(dir), ['1', '7.tombstone']);
+    await node.close();
+    node = await openNode(t, dir, SEGMENT_BYTES);
+    const { recovered } = await node.storage.createGroup(COMING);
+    assert.deepEqual(recovered.hardState, hardState);
+    assert.deepEqual([recovered.tail.index, recovered.deletedLog], [0, { lastIndex: 5, lastTerm: 1 }]);
+  }
+  await node.storage.retireGroup(group);
+  assert.deepEqual(node.storage.retiredGroups(), [group]);
+  await node.storage.removeGroup(group);
+  assert.deepEqual(await foldersIn(dir), ['1']);
 });

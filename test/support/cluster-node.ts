@@ -178,7 +178,9 @@ export class ClusterNode {
   /** The Raft groups on its disk. */
   storedGroups(): string[] {
     const folder = join(this.options.dataDir, `node-${this.actor}`, 'groups');
-    return readdirSync(folder).sort((a, b) => Number(a) - Number(b));
+    return readdirSync(folder)
+      .filter((name) => !name.endsWith('.tombstone'))
+      .sort((a, b) => Number(a) - Number(b));
   }
 
   /** What its process holds of the machine's memory, or held at most; where there is no /proc this fails. */

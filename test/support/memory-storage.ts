@@ -18,7 +18,7 @@ import type {
   Storage,
 } from '../../src/group/index.js';
 import type { MachineKind, StateMachine } from '../../src/machine/index.js';
-import type { HardState } from '../../src/raft/index.js';
+import { type HardState, isBehind, type LastEntry } from '../../src/raft/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -41,6 +41,11 @@ export interface GroupDisk {
   checkpoint: Checkpoint;
   records: LogRecord[];
   commitIndex: LogIndex;
+  /** The log can be cut behind each so many records. Default: behind any. */
+  readonly segmentRecords?: number | undefined;
+  deletedLog?: LastEntry | undefined;
+  /** Only `hardState` and `deletedLog` are left. */
+  isTombstone?: true;
 }
 
 interface Call {
@@ -61,6 +66,8 @@ export class MemoryStorage implements Storage, GroupFolder {
   /** While true, calls end only by {@link completeNext}. */
   held = false;
   readRequests = 0;
+  /** The groups that were made since a test last emptied it. */
+  readonly created: GroupId[] = [];
   /** Logs that were replaced by one. */
   snapshots = 0;
   private readonly logs = new Map<GroupId, MemoryLog>();
@@ -71,11 +78,15 @@ export class MemoryStorage implements Storage, GroupFolder {
   constructor(disks: Map<GroupId, GroupDisk>, machines: MachineKinds = {}) {
     this.disks = disks;
     this.machines = machines;
-    for (const [group, disk] of disks) this.add(group, disk);
+    for (const [group, disk] of disks) if (!disk.isTombstone) this.add(group, disk);
   }
 
   groups(): GroupId[] {
-    return [...this.disks.keys()];
+    return [...this.logs.keys()];
+  }
+
+  retiredGroups(): GroupId[] {
+    return [...this.disks.keys()].filter((id) => !this.logs.has(id));
   }
 
   /** A group comes into being while the node runs. */
@@ -86,7 +97,18 @@ export class MemoryStorage implements Storage, GroupFolder {
 
   async createGroup({ group, incarnation, machine, membership }: NewGroup): Promise<void> {
     const disk = emptyGroupDisk(membership, present(this.machines[machine], `the machine ${machine} is known`));
-    this.add(group, { ...disk, checkpoint: { ...disk.checkpoint, incarnation } });
+    this.created.push(group);
+    const { hardState, deletedLog } = this.disks.get(group) ?? disk;
+    this.add(group, { ...disk, hardState, deletedLog, checkpoint: { ...disk.checkpoint, incarnation } });
+  }
+
+  async retireGroup(id: GroupId): Promise<void> {
+    await this.persist([{ group: id, records: [] }]);
+    const disk = present(this.disks.get(id), `group ${id} is not stored`);
+    const last = { lastIndex: tailOf(disk).index, lastTerm: tailOf(disk).term };
+    if (disk.deletedLog === undefined || isBehind(disk.deletedLog, last)) disk.deletedLog = last;
+    disk.isTombstone = true;
+    this.logs.delete(id);
   }
 
   async removeGroup(id: GroupId): Promise<void> {
@@ -176,9 +198,9 @@ class MemoryLog implements GroupLog {
     return this.disk.records.find(isLate)?.index;
   }
 
-  /** Anywhere: as if each record had a segment of its own. */
   cutPoint(index: LogIndex): LogIndex {
-    return logIndex(Math.max(index, this.disk.checkpoint.before.index));
+    const { segmentRecords = 1, checkpoint } = this.disk;
+    return logIndex(Math.max(index - (index % segmentRecords), checkpoint.before.index));
   }
 
   async checkpointAt(index: LogIndex): Promise<Checkpoint> {
@@ -316,6 +338,7 @@ function recover(disk: GroupDisk): RecoveredGroup {
     state: stateAt(machine, checkpoint, records, commitIndex),
     incarnation: checkpoint.incarnation,
     machine: 'stream',
+    ...(disk.deletedLog && { deletedLog: disk.deletedLog }),
   };
 }
 

@@ -51,6 +51,8 @@ export interface TestClusterOptions {
   readonly quiescence?: boolean;
   /** Whether the configurations of all groups follow the members in group 0. Default: they stay as they are. */
   readonly reconciles?: boolean;
+  /** Of the log of group 0. Default: one, so that it is cut as soon as a record is applied. */
+  readonly segmentRecords?: number;
   /** Default: never. */
   readonly replaceAfterMs?: number;
   /** What sends for webhooks, on every node. Default: nothing does. */
@@ -140,9 +142,7 @@ export class TestCluster {
       }),
       links: {
         send: (letter) => this.links.send(letter),
-        tellClock: (to, message) => {
-          if (this.telling(to)) this.links.tellClock(node.actor, to, message);
-        },
+        tellClock: (to, message) => this.telling(to) && this.links.tellClock(node.actor, to, message),
         forward: (to, batch) => this.links.forward(process, to, batch),
         hasLetGo: async (to, seat, group) => (await this.nodes.get(to)?.running.part?.hasLetGo(seat, group)) === true,
       },
@@ -270,9 +270,7 @@ export class TestCluster {
     return [...this.nodes.values()].every(({ groups }) => [...groups.all].every(({ isQuiesced }) => isQuiesced));
   }
 
-  /**
-   * A node's committed events, in order: `1.2` is counter 1, taken in by node 2.
-   */
+  /** A node's committed events, in order: `1.2` is counter 1, taken in by node 2. */
   async eventsOf(actor: number): Promise<string[]> {
     const records = await this.recordsOf(actor, this.stream(actor).group.commitIndex);
     return records
@@ -307,7 +305,7 @@ export class TestCluster {
 
   private newDisks(membership: Membership): Map<GroupId, GroupDisk> {
     return new Map([
-      [CLUSTER_GROUP, emptyGroupDisk(membership, CLUSTER_KIND)],
+      [CLUSTER_GROUP, { ...emptyGroupDisk(membership, CLUSTER_KIND), segmentRecords: this.options.segmentRecords }],
       ...this.streams.map((group) => [group, emptyGroupDisk(membership, STREAM_KIND)] as const),
     ]);
   }

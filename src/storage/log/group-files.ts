@@ -3,7 +3,7 @@ import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js
 import type { NewGroup } from '../../group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
 import { groupIdsAmong, type NodeIdentity } from '../directory/index.js';
-import { type Disk, isRemoved, TwoSlotFile } from '../disk/index.js';
+import { isRemoved, TwoSlotFile } from '../disk/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
 import { HardStateFile, olderCopyOf } from './hard-state-file.js';
@@ -11,6 +11,7 @@ import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
 import { recoverSwap } from './segment-swap.js';
 import { SegmentedLog } from './segmented-log.js';
+import type { Tombstones } from './tombstones.js';
 
 /*
  * What a node keeps of one group, in `groups/<id>/`:
@@ -21,6 +22,10 @@ import { SegmentedLog } from './segmented-log.js';
  */
 
 const UNFINISHED_SUFFIX = '.new';
+
+export interface GroupSettings extends DatabaseSettings {
+  readonly tombstones: Tombstones;
+}
 
 /** Where a group is made. */
 export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
@@ -39,16 +44,17 @@ export async function createGroupFiles(
   directory: string,
   { membership, ...identity }: NewGroup,
   boot: number,
-  settings: DatabaseSettings,
+  settings: GroupSettings,
 ): Promise<void> {
-  const { disk } = settings;
+  const { disk, tombstones } = settings;
+  const { hardState = { term: term(0), vote: undefined } } = tombstones.of(identity.group, identity.incarnation) ?? {};
   const unfinished = unfinishedPathOf(directory);
   const none = logIndex(0);
   await disk.remove(unfinished);
   await disk.makeDirectory(unfinished);
   await disk.makeDirectory(segmentsPath(unfinished));
   // The next start may find the group before this one has opened it.
-  await HardStateFile.create(disk, hardStatePath(unfinished), { term: term(0), vote: undefined, boot });
+  await HardStateFile.create(disk, hardStatePath(unfinished), { ...hardState, boot });
   const marker: Marker = { ...placeOf(EMPTY_LOG_TAIL), commitIndex: none, beginIndex: none, lastSequence: 1 };
   await TwoSlotFile.create(disk, markerPath(unfinished), marker);
   const segment = await Segment.begin(await prepareSegment(segmentsPath(unfinished), 1, settings), {
@@ -65,11 +71,12 @@ export async function createGroupFiles(
 }
 
 /** The groups in a node's directory, ascending. What a crash left of unfinished or removed ones is deleted. */
-export async function findGroups(disk: Disk, groupsPath: string): Promise<GroupId[]> {
+export async function findGroups({ disk, tombstones }: GroupSettings, groupsPath: string): Promise<GroupId[]> {
   const names = await disk.list(groupsPath);
   for (const name of names) {
     if (isUnfinished(name) || isRemoved(name)) await disk.remove(join(groupsPath, name));
   }
+  await tombstones.load(names);
   return groupIdsAmong(names);
 }
 
@@ -81,7 +88,7 @@ export async function openGroup(
   directory: string,
   group: GroupId,
   { bootCounter, stampedBoot }: Pick<NodeIdentity, 'bootCounter' | 'stampedBoot'>,
-  settings: DatabaseSettings,
+  settings: GroupSettings,
 ): Promise<GroupStore> {
   const { disk } = settings;
   const segments = segmentsPath(directory);
@@ -113,10 +120,9 @@ export async function openGroup(
     // it.
     await marker.writeOlder({ ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence });
     const state = (await log.checkpoints.recover(commitIndex)).encode();
-    return new GroupStore(
-      { recovered: { ...recovered, hardState: hardState.current, commitIndex, state }, hardState, marker, log },
-      settings,
-    );
+    const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
+    const all = { ...recovered, hardState: hardState.current, commitIndex, state, ...(deletedLog && { deletedLog }) };
+    return new GroupStore({ recovered: all, hardState, marker, log }, settings);
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));
     throw error;

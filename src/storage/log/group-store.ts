@@ -26,6 +26,7 @@ import { IndexSearch } from './glob-search.js';
 import type { HardStateFile } from './hard-state-file.js';
 import type { Marker } from './log-recovery.js';
 import type { SegmentedLog } from './segmented-log.js';
+import type { Tombstone } from './tombstones.js';
 import type { GroupWrite } from './write-queue.js';
 
 /**
@@ -59,6 +60,12 @@ export class GroupStore implements StreamLog {
     this.onFailure = onFailure;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
+  }
+
+  /** What has to outlive this replica. */
+  get tombstone(): Tombstone {
+    const lastEntry = { lastIndex: this.log.tail.index, lastTerm: this.log.tail.term };
+    return { incarnation: this.recovered.incarnation, hardState: this.hardState.current, lastEntry };
   }
 
   /** Nothing was ever written to it. */

@@ -1,6 +1,7 @@
 export {
   createGroupFiles,
   findGroups,
+  type GroupSettings,
   hardStatePath,
   isUnfinished,
   markerPath,
@@ -13,4 +14,5 @@ export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-fil
 export type { Marker } from './log-recovery.js';
 export { Scrubber } from './scrubber.js';
 export { beginOf, stagedPath } from './segment-swap.js';
+export { Tombstones } from './tombstones.js';
 export { bytesOf, mergeByGroup, WriteQueue } from './write-queue.js';

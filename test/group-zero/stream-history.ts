@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict';
+import { actorId, FlotillaError, logIndex, present, seededRandom } from '../../src/base/index.js';
+import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
+import type { ClusterState } from '../../src/machine/cluster/index.js';
+import { memberOf } from '../support/group-parts.js';
+import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
+import { REPLICAS, StreamInvariants } from './stream-invariants.js';
+
+const CHECKED_EVERY_MS = 20;
+const ACTS_EVERY_MS = 100;
+const APPENDS_AT_ONCE = 6;
+/** Some faults last longer, so that replicas move for them as well. */
+const REPLACE_AFTER_MS = 1500;
+const FAULT_MS = 4000;
+const AGREED_WITHIN_MS = 120_000;
+
+export interface HistoryShape {
+  /** Three of them found the cluster, and the others may join. */
+  readonly nodes: number;
+  readonly streams: number;
+}
+
+/**
+ * A simulated cluster in which streams are made, written, moved and deleted, while nodes lose their power, are cut off,
+ * or hear nothing of the catalogue. The seed decides everything, and {@link StreamInvariants} are checked throughout.
+ */
+export class StreamHistory {
+  readonly counts = { created: 0, deleted: 0, appended: 0, faults: 0 };
+  private readonly cluster: TestCluster;
+  private readonly invariants: StreamInvariants;
+  private readonly random: () => number;
+  private readonly names: readonly string[];
+  private fault: { leftMs: number; readonly end: () => void } | undefined;
+  private vouchers = 0;
+
+  constructor(seed: number, { nodes, streams }: HistoryShape) {
+    this.random = seededRandom(seed);
+    this.names = Array.from({ length: streams }, (_, n) => `stream-${n}`);
+    this.cluster = new TestCluster({
+      spares: Array.from({ length: nodes - 3 }, (_, n) => n + 4),
+      reconciles: true,
+      replaceAfterMs: REPLACE_AFTER_MS,
+      segmentRecords: 16,
+      quiescence: true,
+      random: seededRandom(seed + 2 ** 20),
+    });
+    this.invariants = new StreamInvariants(this.cluster);
+  }
+
+  get state(): ClusterState {
+    return present(this.leader, 'the cluster has a leader').state;
+  }
+
+  async begin(): Promise<void> {
+    await this.cluster.advanceUntil('group 0 is led', 20_000, () => this.leader !== undefined);
+    for (const name of this.names) this.create(name);
+    await this.pass(ACTS_EVERY_MS);
+    await this.agree();
+  }
+
+  async join(actor: number): Promise<void> {
+    const member = memberOf(actorId(actor));
+    this.cluster.start(actor);
+    await this.insist(`node ${actor} has joined`, (leader) => {
+      if (hasMember(leader, actor)) return undefined;
+      return leader.takeIn(member, { ...member, index: ++this.vouchers, by: 'key', signature: 'it' });
+    });
+  }
+
+  async leave(actor: number): Promise<void> {
+    await this.insist(`node ${actor} has left`, (leader) =>
+      hasMember(leader, actor) ? leader.remove(memberOf(actorId(actor))) : undefined,
+    );
+    this.lose(actor);
+  }
+
+  /** The node never comes back. */
+  lose(actor: number): void {
+    this.endFault();
+    this.cluster.crash(actor, 'refused');
+  }
+
+  /** Clients work for so long, and one node at a time has a fault. */
+  async work(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed += ACTS_EVERY_MS) {
+      this.append();
+      if (this.random() < 0.1) this.createOrDelete(this.anyOf(this.names));
+      if (this.fault === undefined && this.random() < 0.1)
+        this.fault = { leftMs: this.random() * FAULT_MS, end: this.beginFault() };
+      await this.pass(ACTS_EVERY_MS);
+    }
+  }
+
+  /** The faults end. Resolves when all nodes have what the catalogue says, with all that was acknowledged. */
+  async agree(): Promise<void> {
+    this.endFault();
+    for (let ms = 0; this.disagreement !== undefined && ms < AGREED_WITHIN_MS; ms += 500) await this.pass(500);
+    assert.equal(this.disagreement, undefined);
+  }
+
+  private get disagreement(): string | undefined {
+    const state = this.leader?.state;
+    if (state === undefined) return 'nobody leads the cluster';
+    const unnoticed = state.members.find(({ actor, isAway = false }) => isAway === this.cluster.nodes.has(actor));
+    if (unnoticed !== undefined) return `nobody has noticed that node ${unnoticed.actor} is gone, or back`;
+    return this.invariants.disagreementWith(state);
+  }
+
+  /** Calls the leader until `call` has nothing more to ask. */
+  private async insist(what: string, call: (leader: Cluster) => Promise<unknown> | undefined): Promise<void> {
+    for (let ms = 0; ms < AGREED_WITHIN_MS; ms += 1000) {
+      const { leader } = this;
+      const called = leader && call(leader);
+      if (leader !== undefined && called === undefined) return;
+      called?.catch(mayBeRefused);
+      await this.work(1000);
+    }
+    assert.fail(`not in time: ${what}; ${this.disagreement}`);
+  }
+
+  private async pass(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed += CHECKED_EVERY_MS) {
+      await this.cluster.advance(CHECKED_EVERY_MS);
+      this.cluster.said = [];
+      this.invariants.check();
+    }
+    if (this.fault === undefined) return;
+    this.fault.leftMs -= ms;
+    if (this.fault.leftMs <= 0) this.endFault();
+  }
+
+  // What clients do
+
+  private createOrDelete(name: string): void {
+    const entry = this.leader?.streamNamed(name);
+    if (entry !== undefined) this.leader?.deleteStream(entry.group).then(() => this.counts.deleted++, mayBeRefused);
+    // Two clients want the name at the same time.
+    for (const _ of [1, 2]) this.create(name);
+  }
+
+  private create(name: string): void {
+    this.leader
+      ?.createStream({ name, incarnation: 'b'.repeat(32), replicas: REPLICAS, away: [] })
+      .then(() => this.counts.created++, mayBeRefused);
+  }
+
+  private append(): void {
+    const led = [...this.cluster.nodes.values()]
+      .flatMap(({ streams }) => [...streams.all])
+      .filter(({ group }) => group.role === 'leader' && group.id !== GROUP);
+    for (let n = 0; n < Math.min(APPENDS_AT_ONCE, led.length); n++) {
+      const stream = this.anyOf(led);
+      stream.submit(batch()).then(({ firstCounter }) => {
+        this.counts.appended++;
+        this.invariants.noteAcknowledged(stream.group.id, firstCounter);
+      }, mayBeRefused);
+    }
+  }
+
+  // Faults
+
+  /** Returns what ends the fault. */
+  private beginFault(): () => void {
+    const { cluster } = this;
+    const node = this.anyOf([...cluster.nodes.values()]);
+    const kind = this.anyOf(['power', 'power', 'cut', 'catalogue', 'streams'] as const);
+    this.counts.faults++;
+    if (kind === 'power') {
+      cluster.crash(node.actor, 'refused');
+      // The commit index is not written at once, so the node comes back with an older catalogue than it has acted on.
+      const disk = present(node.storage.disks.get(CLUSTER_GROUP), 'every node has group 0');
+      disk.commitIndex = logIndex(Math.max(0, disk.commitIndex - Math.floor(this.random() * 8)));
+      return () => cluster.start(node.actor);
+    }
+    if (kind === 'cut') {
+      cluster.cut(node.actor);
+      return () => cluster.heal();
+    }
+    cluster.holds = (letter) =>
+      letter.to === node.actor && 'group' in letter && (letter.group === CLUSTER_GROUP) === (kind === 'catalogue');
+    return () => cluster.deliver();
+  }
+
+  private endFault(): void {
+    this.fault?.end();
+    this.fault = undefined;
+  }
+
+  private get leader(): Cluster | undefined {
+    return [...this.cluster.nodes.values()]
+      .map(({ cluster }) => cluster)
+      .filter(({ group, state }) => group.role === 'leader' && state.clusterId !== '')
+      .sort((a, b) => b.group.term - a.group.term)[0];
+  }
+
+  private anyOf<Item>(items: readonly Item[]): Item {
+    return present(items[Math.floor(this.random() * items.length)], 'there is a choice');
+  }
+}
+
+/** Five nodes and six streams: two nodes join, and a founder leaves. */
+export async function smallHistory(seed: number): Promise<StreamHistory['counts']> {
+  const history = new StreamHistory(seed, { nodes: 5, streams: 6 });
+  await history.begin();
+  for (const actor of [4, 5]) {
+    await history.join(actor);
+    await history.work(4000);
+  }
+  await history.leave(2);
+  await history.agree();
+  return history.counts;
+}
+
+function hasMember({ state }: Cluster, actor: number): boolean {
+  return state.members.some((member) => member.actor === actor);
+}
+
+function mayBeRefused(error: unknown): void {
+  if (!(error instanceof FlotillaError)) throw error;
+}
