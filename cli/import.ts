@@ -15,7 +15,7 @@ import { isCallFull, LineCalls } from './line-calls.js';
 import { bytesUntil, JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines } from './lines.js';
 import { clientCommand, openClient, Settings } from './options.js';
 import { EXIT, note, printResult, warn, withProgress } from './output.js';
-import { onInterrupt } from './stop-requests.js';
+import { untilInterrupted } from './stop-requests.js';
 
 const HELP = `Events get new ids and times. The id of a parent becomes the new id of that event,
 where it came earlier in the same import; where it did not, the parent is left out
@@ -99,10 +99,9 @@ class ImportRun {
 
   /** Resolves to the exit code. */
   async run(): Promise<number> {
-    onInterrupt(() => this.stop.abort(), EXIT.interrupted);
     let failure: unknown;
     try {
-      await this.importAll();
+      await untilInterrupted(this.stop, () => this.importAll());
     } catch (error) {
       failure = error;
     }

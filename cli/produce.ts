@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { LIMITS } from '../src/base/index.js';
 import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../src/client/index.js';
@@ -9,7 +8,7 @@ import { callsOf, LineCalls } from './line-calls.js';
 import { bytesUntil, JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput } from './lines.js';
 import { clientCommand, openClient, Settings } from './options.js';
 import { EXIT, note, Output } from './output.js';
-import { INTERRUPTED_MS, onInterrupt } from './stop-requests.js';
+import { untilInterrupted } from './stop-requests.js';
 
 const HELP = `Examples:
   $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
@@ -109,18 +108,8 @@ class ProduceRun {
   private nodes = Number.POSITIVE_INFINITY;
   /** Of what is acknowledged; two stand for any more. */
   private readonly namespaces = new Set<string>();
-  private interrupted = false;
   /** Ends the reading of stdin. */
   private readonly stop = new AbortController();
-
-  /** Resolves at the first Ctrl-C. */
-  private readonly interrupt = new Promise<void>((resolve) => {
-    onInterrupt(() => {
-      this.interrupted = true;
-      this.stop.abort();
-      resolve();
-    }, EXIT.interrupted);
-  });
 
   constructor(client: FlotillaClient, job: ProduceJob) {
     this.client = client;
@@ -135,16 +124,12 @@ class ProduceRun {
   async run(): Promise<number> {
     const ofLines = this.job.source !== 'arguments';
     try {
-      // After an interrupt it waits for what is under way, and only for a while.
-      await Promise.race([
-        ofLines ? this.produceLines() : this.produceArguments(),
-        this.interrupt.then(() => sleep(INTERRUPTED_MS)),
-      ]);
+      await untilInterrupted(this.stop, () => (ofLines ? this.produceLines() : this.produceArguments()));
     } catch (error) {
       if (ofLines) note(this.lines.soFar());
       throw error;
     }
-    if (this.interrupted) {
+    if (this.stop.signal.aborted) {
       const ofArguments = this.acknowledged === 0 ? 'the events may be appended, or not' : 'the events are appended';
       note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
       return EXIT.interrupted;

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
+import { EXIT } from './output.js';
 
 /** How often a node that npm started looks whether npm is still there. */
 const PARENT_CHECK_MS = 500;
@@ -35,7 +36,7 @@ export function stopRequest(onHangUp?: () => void): Promise<string> {
 }
 
 /** How long a command that was interrupted waits for what is under way … */
-export const INTERRUPTED_MS = 2000;
+const INTERRUPTED_MS = 2000;
 /** … and to end, whatever holds it up. */
 const ENDED_MS = 3000;
 
@@ -54,6 +55,17 @@ export function onInterrupt(stop: () => void, exitCode: number): void {
     setTimeout(() => process.exit(exitCode), ENDED_MS);
     stop();
   });
+}
+
+/** Runs `work`. Ctrl-C aborts `stop`; then it waits for what is under way, and only for a while. */
+export async function untilInterrupted(stop: AbortController, work: () => Promise<void>): Promise<void> {
+  const late = new Promise<void>((resolve) => {
+    onInterrupt(() => {
+      stop.abort();
+      setTimeout(resolve, INTERRUPTED_MS).unref();
+    }, EXIT.interrupted);
+  });
+  await Promise.race([work(), late]);
 }
 
 /** A client command ends with the npm that started it, as by the SIGTERM that npm's shell keeps to itself. */

@@ -66,7 +66,8 @@ test(
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     const first = await client.createStream('twice');
-    await cluster.client({ stream: 'twice' }).produce({ namespace: '/first', data: 'first' });
+    const producer = cluster.client({ stream: 'twice' });
+    await producer.produce({ namespace: '/first', data: 'first' });
     const [away] = await cluster.followers();
     assert.ok(away !== undefined);
     await away.kill('SIGKILL');
@@ -75,7 +76,8 @@ test(
     assert.notEqual(second.incarnation, first.incarnation);
     await client.createStream('short-lived');
     await client.deleteStream('short-lived');
-    await cluster.client({ stream: 'twice' }).produce({ namespace: '/second', data: 'second' });
+    await assert.rejects(producer.produce({ namespace: '/first' }), { code: 'POSITION_MISMATCH' });
+    await producer.produce({ namespace: '/second', data: 'second' });
 
     away.start();
     await cluster.ready();
@@ -84,6 +86,19 @@ test(
     assert.equal((await there.stream()).incarnation, second.incarnation);
     assert.deepEqual(await there.streams(), await client.streams());
     await until('its groups are those of the others', () => away.storedGroups().join() === '0,1,3');
+  }),
+);
+
+test(
+  'a deletion is not confirmed while the replica that could still take events has not heard of it',
+  withReadyCluster({}, async (cluster) => {
+    const { actorIds } = await cluster.client().createStream('alone', { replicas: 1 });
+    await cluster.node(actorIds[0] ?? 0).kill('SIGKILL');
+    await cluster.ready();
+    const client = cluster.client({ hosts: cluster.running.map(({ address }) => address) });
+    await client.streams();
+    await assert.rejects(client.deleteStream('alone'), { code: 'OUTCOME_UNKNOWN', message: /is deleted, but actor/ });
+    assert.equal((await client.streams()).length, 1);
   }),
 );
 

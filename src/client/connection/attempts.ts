@@ -40,6 +40,8 @@ export interface Leniency {
   readonly goesOn?: boolean;
   /** Time does not make it final either. */
   readonly isEndless?: boolean;
+  /** The call may rightly have had nothing to tell for long: its time runs from its first failure on. */
+  readonly mayIdle?: boolean;
 }
 
 /**
@@ -82,6 +84,8 @@ export class Attempts {
   private answered = false;
   /** What says most of why there was no success so far. */
   private reason: FlotillaError | undefined;
+  /** An attempt at a change that may have taken effect. Later refusals say nothing of it. */
+  private doubt: FlotillaError | undefined;
 
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
@@ -114,6 +118,7 @@ export class Attempts {
   progress(): void {
     this.backOff.succeeded();
     this.reason = undefined;
+    this.doubt = undefined;
     this.runsOutSinceMs = undefined;
     this.isEndless = false;
     this.lastProgressMs = performance.now();
@@ -125,30 +130,40 @@ export class Attempts {
   }
 
   /** After a failed attempt: waits, and chooses the next node. Throws where the failure is final. */
-  async failed(failure: FlotillaError, { goesOn = false, isEndless = false }: Leniency = {}): Promise<void> {
+  async failed(
+    failure: FlotillaError,
+    { goesOn = false, isEndless = false, mayIdle = false }: Leniency = {},
+  ): Promise<void> {
     const { hosts, closing } = this.context;
     const { isRead = false, signal = closing } = this.options;
     this.throwIfStopped();
     // Another host may be of the right cluster, or of a version that knows the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
-    if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw failure;
+    if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
+    if (!isRead && failure.uncertain) this.doubt = failure;
     if (this.askedMs !== undefined) this.answerTimeout.gaveUpAfter(performance.now() - this.askedMs);
     if (!isForeign && !isSilence(failure)) this.answered = true;
     if (this.reason === undefined || !isSilence(failure)) this.reason = failure;
     // Further calls do not begin with it.
     if (isSilence(failure)) hosts.failed(this.address);
     // The time of an outage before it does not count: the node that is back may not be as far as the others yet.
-    if (!isEndless) this.runsOutSinceMs ??= this.isEndless ? performance.now() : this.lastProgressMs;
+    if (!isEndless) this.runsOutSinceMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
     const { retryAfterMs = 0 } = failure;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
-      throw isSilence(this.reason) ? unreachableError(hosts, this.reason) : this.reason;
+      throw this.final(isSilence(this.reason) ? unreachableError(hosts, this.reason) : this.reason);
     // Each node has a rate limit of its own: it is not got round by asking the next one.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
     await sleep(Math.max(retryAfterMs, this.backOff.nextMs()), undefined, { signal }).catch(() =>
       this.throwIfStopped(),
     );
     this.askedMs = performance.now();
+  }
+
+  private final(failure: FlotillaError): FlotillaError {
+    if (this.doubt === undefined || failure.uncertain) return failure;
+    const message = `an earlier attempt may have taken effect (${this.doubt.message}); the last: ${failure.message}`;
+    return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
   }
 
   /** Short where the addresses may be wrong altogether: no node of this cluster was ever met, or one of another is. */

@@ -76,8 +76,9 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
           if (!isLetIn) attempts.contact();
           isLetIn = true;
           if (item !== undefined) {
-            attempts.progress();
             yield item;
+            // Only now: the time that the application takes is not the node's.
+            attempts.progress();
             attempts.throwIfStopped();
           }
           if (read.complete) return;

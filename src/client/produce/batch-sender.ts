@@ -1,4 +1,4 @@
-import { type ErrorCode, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
@@ -9,21 +9,8 @@ import type { Numbering } from './numbering.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import type { Receipt } from './receipt.js';
+import { isOfAnotherIncarnation, isRefusal, NOT_THERE, OUT_OF_TURN, UNKNOWN_PRODUCER } from './refusals.js';
 import { SignalledCalls } from './signalled-calls.js';
-
-/** The stream does not know the producer, or not as the client does: one without a name goes on as another one. */
-const UNKNOWN_PRODUCER: ReadonlySet<ErrorCode> = new Set([
-  'PRODUCER_EXPIRED',
-  'PRODUCER_FENCED',
-  'SEQUENCE_GAP',
-  'SEQUENCE_REUSED',
-]);
-
-/** Said only where the stream was looked through for an earlier attempt, and has none. */
-const NOT_THERE: ReadonlySet<ErrorCode> = new Set(['SEQUENCE_REUSED', 'CONDITION_FAILED', 'SCHEMA_VIOLATION']);
-
-/** The batch before this one is not there: it may be on its way. */
-const OUT_OF_TURN: ReadonlySet<ErrorCode> = new Set(['SEQUENCE_GAP', 'PRODUCER_EXPIRED']);
 
 /**
  * Batches, sends, and settles. What is produced within one turn of the event loop, and whatever waits while the window
@@ -80,8 +67,8 @@ export class BatchSender implements ProduceLinkEvents {
     conditions?: readonly ConditionTerms[],
     signal?: AbortSignal,
   ): Promise<Receipt> {
-    if (this.closing !== undefined)
-      throw this.context.closing.aborted ? clientClosed() : new FlotillaError('CANCELLED', 'the producer is closed');
+    if (this.context.closing.aborted) throw clientClosed();
+    if (this.closing !== undefined) throw new FlotillaError('CANCELLED', 'the producer is closed');
     if (signal?.aborted === true) throw stoppedUnsent();
     const { timeoutMs } = this.context;
     const call = new PendingCall(events, bytes, performance.now() + timeoutMs, conditions);
@@ -196,7 +183,10 @@ export class BatchSender implements ProduceLinkEvents {
       if (this.pending.inFlightCount === 0) this.keeper.changeOver();
       return;
     }
-    if (this.pending.inFlightCount === 0) this.awaitsAnswers = false;
+    if (this.awaitsAnswers && this.pending.inFlightCount === 0) {
+      this.awaitsAnswers = false;
+      this.numbering.closeGap((other) => this.unknown(other, 'the batch before it was refused', this.lastError));
+    }
     const link = this.keeper.open;
     if (link === undefined) {
       if (this.pending.hasWork) this.keeper.want();
@@ -247,6 +237,12 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** A batch was refused for what it is, or for its number. True where it is sent again. */
   private refused(batch: Batch, error: FlotillaError): boolean {
+    if (isOfAnotherIncarnation(error) && !this.numbering.isNamed) {
+      // All that waits was meant for the old stream. What is produced after this error goes to the new one.
+      this.rejectAll(error);
+      this.numbering.beginAnew();
+      return false;
+    }
     if (batch.maybeProposed && !NOT_THERE.has(error.code)) {
       // Other refusals of the second attempt say nothing of the first.
       this.pending.reject(batch, this.unknown(batch, `sent again, it was refused: ${error.message}`, error));
@@ -374,12 +370,4 @@ const STOPPED = 'the call was stopped by its signal';
 
 function stoppedUnsent(): FlotillaError {
   return new FlotillaError('CANCELLED', `not appended: ${STOPPED}`);
-}
-
-/**
- * It says for certain that nothing was appended, and that the same will be said again; elsewhere, too: not so where a
- * host is of another cluster.
- */
-function isRefusal(error: FlotillaError): boolean {
-  return !error.retryable && !error.uncertain && error.code !== 'FOREIGN_NODE';
 }

@@ -42,6 +42,14 @@ export class IndependentNumbering implements Numbering {
     this.idle.push(number.identity);
   }
 
+  closeGap(): void {
+    // No batch is behind another one.
+  }
+
+  beginAnew(): void {
+    this.idle.length = 0;
+  }
+
   giveUp(): void {
     // Their producers are in no list.
   }

@@ -9,7 +9,7 @@ export interface Numbering {
   readonly isNamed: boolean;
   /** Nothing may overtake what has to be sent again. */
   readonly isOrdered: boolean;
-  /** Batches that may be in the stream were given up: what is sent next gets their numbers, one at a time. */
+  /** Batches were given up: until the order is certain again, batches go one at a time. */
   readonly hasUnsettled: boolean;
   /** The sequence of the last batch that is known to be in the stream. */
   readonly lastSettled: number;
@@ -21,6 +21,10 @@ export interface Numbering {
   hasEarlier(batch: Batch): boolean;
   /** The batch was certainly not appended, and is not sent again under its number. */
   skip(batch: Batch, errorFor: (batch: Batch) => FlotillaError): void;
+  /** Nothing is in flight any more after a {@link skip}: batches that are still behind the gap lose their numbers. */
+  closeGap(errorFor: (batch: Batch) => FlotillaError): void;
+  /** Goes on as a producer without a name that has never seen the stream. */
+  beginAnew(): void;
   /** Batches are given up. */
   giveUp(batches: readonly Batch[]): void;
 }
@@ -53,7 +57,9 @@ export class OrderedNumbering implements Numbering {
   }
 
   get hasUnsettled(): boolean {
-    return this.unsettled.size > 0;
+    // The stream keeps no order between the batches of a former identity and those of this one.
+    const { identity = this.identity } = this.pending.first?.number ?? {};
+    return this.unsettled.size > 0 || identity !== this.identity;
   }
 
   stamp(batch: Batch): proto.ProducerStamp {
@@ -92,6 +98,19 @@ export class OrderedNumbering implements Numbering {
         other.maybeProposed = false;
       }
     }
+  }
+
+  closeGap(errorFor: (batch: Batch) => FlotillaError): void {
+    for (const batch of this.pending.numbered()) {
+      const { number } = batch;
+      if (number === undefined || number.sequence <= number.identity.lastSequence) continue;
+      if (batch.maybeProposed) this.pending.reject(batch, errorFor(batch));
+      else batch.number = undefined;
+    }
+  }
+
+  beginAnew(): void {
+    this.identity = ProducerIdentity.unnamed();
   }
 
   /**

@@ -35,6 +35,11 @@ export class PendingBatches {
     return this.waiting.length > 0 || this.batches.length > this.inFlight.size;
   }
 
+  /** The oldest batch. */
+  get first(): Batch | undefined {
+    return this.batches[0];
+  }
+
   get inFlightCount(): number {
     return this.inFlight.size;
   }

@@ -114,6 +114,8 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   private endCounter = Number.POSITIVE_INFINITY;
   private incarnation = '';
   private endReached = false;
+  /** The last request of a tail asked only for its `last` events. */
+  private isBounded = false;
   /** Backwards: the read ends above this counter. */
   private readonly floor: number;
   /** It is not kept any more, so that a node can't be asked for it. */
@@ -141,9 +143,13 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
     const { asked, lastId, endId, incarnation } = this;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
     const request = { ...asked, limit, incarnation };
+    this.isBounded = this.lacksLast;
     if (this.isFloorRemoved) Object.assign(request, { startAfter: '', startAt: '' });
     if (lastId !== '' && asked.backwards) return { ...request, endBefore: lastId, endAt: '' };
     if (lastId !== '') return { ...request, startAfter: lastId, startAt: '', last: 0, fromNow: false };
+    // The stream was empty, so everything in it is new.
+    if (asked.tail && this.hasStarted && endId === '') return { ...request, last: 0, fromNow: false };
+    if (this.isBounded) return { ...request, endAt: endId, tail: false, nonDurable: false };
     // What is counted from the end is counted from the one that was told of, also at a node that knows of more by now.
     const isFromTheEnd = (asked.backwards || asked.last > 0) && asked.endBefore === '' && asked.endAt === '';
     return isFromTheEnd && Number.isFinite(this.endCounter) ? { ...request, endAt: endId } : request;
@@ -156,6 +162,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
         this.started(content.value, address);
         return undefined;
       case 'caughtUp':
+        if (this.lacksLast) this.lastId = this.endId;
         callBack(() => this.options.onCaughtUp?.());
         return undefined;
       case 'nonDurable': {
@@ -176,6 +183,11 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
 
   private get hasStarted(): boolean {
     return this.incarnation !== '';
+  }
+
+  /** A tail was cut off before the first of its `last` events. It reads them up to its first end, and then tails. */
+  private get lacksLast(): boolean {
+    return this.asked.tail && this.asked.last > 0 && this.lastId === '' && this.endId !== '';
   }
 
   private started(started: proto.ReadStarted, address: string): void {
@@ -207,13 +219,15 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
     }
     // Another node may have a sound copy, or be as far as this read is: that is final only when it lasts.
     const goesOn = code === 'POSITION_MISMATCH' && this.hasStarted;
-    return { goesOn, isEndless: this.asked.tail && this.hasStarted && !goesOn && code !== 'DATA_LOSS' };
+    const mayIdle = this.asked.tail && this.hasStarted;
+    return { goesOn, mayIdle, isEndless: mayIdle && !goesOn && code !== 'DATA_LOSS' };
   }
 
   /** The node has ended the read by itself. */
   ended(): void {
     // The node's own end is at least ours. A tail has none: it was broken off politely.
     if (!this.asked.tail && this.hasStarted) this.endReached = true;
+    if (this.isBounded) this.lastId ||= this.endId;
   }
 
   /** The events of a response that are to be handed out. */

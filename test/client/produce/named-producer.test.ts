@@ -155,3 +155,28 @@ test('closing waits for what was appended; the client closes those that are open
   await assert.rejects(producer.append(events(1)), { code: 'CANCELLED' });
   await assert.rejects(client.openProducer('m'), { code: 'CANCELLED' });
 });
+
+test('a batch behind a refused one moves up, whatever it is told itself', async (context) => {
+  const { producer, came, answers } = await startProducer(context);
+  answers.push('MESSAGE_TOO_LARGE', 'TOO_MANY_REQUESTS');
+  const [refused, second] = [producer.append(events(1)), producer.append(events(2))];
+  await assert.rejects(refused, { code: 'MESSAGE_TOO_LARGE' });
+  await Promise.all([second, producer.append(events(3)), producer.append(events(4))]);
+  assert.deepEqual(came, ['5:1', '6:2', '5:2', '6:3', '7:4']);
+});
+
+test('opening stays unknown where its answer was lost and no later attempt gets through', async (context) => {
+  let attempts = 0;
+  const openProducer = (): Promise<never> =>
+    Promise.reject(new FlotillaError(attempts++ === 0 ? 'OUTCOME_UNKNOWN' : 'PERMISSION_DENIED', 'told to'));
+  const client = new FlotillaClient({ hosts: (await startFixture(context, { openProducer })).address });
+  context.after(() => client.close());
+  await assert.rejects(client.openProducer('n'), { code: 'OUTCOME_UNKNOWN' });
+  assert.equal(attempts, 2);
+});
+
+test('a closed client takes no append with a condition either', async (context) => {
+  const { client } = await startProducer(context);
+  await client.close();
+  await assert.rejects(client.append(events(1), { expectNone: '/n' }), { code: 'CANCELLED' });
+});

@@ -63,3 +63,22 @@ test('what waits to be sent is not appended', async () => {
   await client.produce({ namespace: '/a', data: 'last' });
   assert.deepEqual(new Set(log.texts()), new Set(['sent', 'last']));
 });
+
+test('what comes behind a call that was given up does not overtake what was sent before it', async () => {
+  const { nodes, log } = await cluster(1);
+  const client = clientOf(nodes);
+  const verdict = deferred<Verdict>();
+  only(nodes).onBatch = (_, position) => [verdict.promise, 'ignore' as const][position] ?? 'append';
+  const first = client.produce({ namespace: '/a', data: 'first' });
+  await once(only(nodes).arrivals, 'batch');
+  const stop = new AbortController();
+  const stopped = client.produce({ namespace: '/a', data: 'stopped' }, { signal: stop.signal });
+  await once(only(nodes).arrivals, 'batch');
+  stop.abort();
+  await assert.rejects(stopped, code('OUTCOME_UNKNOWN'));
+  const last = client.produce({ namespace: '/a', data: 'last' });
+  await new Promise(setImmediate);
+  verdict.resolve({ failure: { code: 'PRODUCER_EXPIRED' } });
+  await Promise.all([first, last]);
+  assert.deepEqual(log.texts(), ['first', 'last']);
+});

@@ -37,3 +37,30 @@ test('a tail goes on after an outage that was longer than any call may take', as
   await until('it has the next event', () => counter === 2);
   assert.ok(refusals > 1);
 });
+
+test('a tail from now on an empty stream has what came while it was cut off', async () => {
+  const { log, nodes } = await cluster(2);
+  const tail = clientOf(nodes).tail({
+    fromNow: true,
+    onStarted: () => void nodes[0]?.kill().then(() => log.append(EVENT, 1)),
+  });
+  assert.equal((await tail.next()).value?.counter, 1);
+  await tail.return();
+  assert.equal(nodes[1]?.reads[0]?.fromNow, false);
+});
+
+test('a tail that is cut off before its last events counts them from its first end, and then goes on', async () => {
+  const { log, nodes } = await cluster(2);
+  const { lastId } = log.append(packBody([{ namespace: '/other', data: Buffer.from('1') }]), 1);
+  const onStarted = (): void => void nodes[0]?.kill().then(() => log.append(EVENT, 1));
+  const tail = clientOf(nodes).tail({ glob: '/a', last: 1, onStarted });
+  assert.equal((await tail.next()).value?.counter, 2);
+  await tail.return();
+  assert.deepEqual(
+    nodes[1]?.reads.map(({ last, endAt, startAfter }) => ({ last, endAt, startAfter })),
+    [
+      { last: 1, endAt: lastId, startAfter: '' },
+      { last: 0, endAt: '', startAfter: lastId },
+    ],
+  );
+});
