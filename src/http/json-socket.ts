@@ -17,6 +17,8 @@ const handshakes = new WebSocketServer({
   perMessageDeflate: false,
   // Who pings and reads nothing would have answers pile up.
   autoPong: false,
+  // One message or ping a turn: thousands of them arrive in one piece, and would hold the event loop.
+  allowSynchronousEvents: false,
   maxPayload: LIMITS.socketMessageBytes,
   // Never the credential.
   handleProtocols: () => SUBPROTOCOL,
