@@ -34,6 +34,7 @@ COPY --from=build /build/dist dist
 COPY package.json LICENSE ./
 COPY cli/flotilla.cjs cli/
 COPY proto proto
+COPY docs/protocol.html docs/
 # A new volume takes its owner from the folder that it covers.
 RUN ln -s "/opt/flotilla/$(node -p 'require("./package.json").bin.flotilla')" /usr/local/bin/flotilla \
     && mkdir -m 0700 /data \

@@ -1,18 +1,10 @@
 import type { Command } from 'commander';
-import { ACTIONS, type Action, parseRateLimits } from '../src/base/index.js';
+import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../src/base/index.js';
 import type { AccountInfo, Permission } from '../src/client/index.js';
 import { checkAccountName } from '../src/event/index.js';
 import { collect } from './command-word.js';
 import { clientCommand, Settings, withReader } from './options.js';
 import { printResult, tableOf } from './output.js';
-
-/** Sets of actions that have a name. */
-const ROLES: Readonly<Record<string, readonly Action[]>> = {
-  admin: ACTIONS,
-  producer: ['append'],
-  consumer: ['read', 'consume'],
-  monitor: ['monitor'],
-};
 
 export const PERMISSION_HELP = `Actions are append, read, consume (groups and channels), manage (streams, groups
 and channels), admin (everything about the cluster) and monitor (status, metrics).
@@ -50,12 +42,9 @@ export function permissionOf(settings: Settings): Permission {
 
 function actionsOf(settings: Settings): Action[] {
   const words = (settings.text('allow') ?? '').split(',').map((word) => word.trim());
-  const actions = words.flatMap((word) => {
-    const action = ACTIONS.find((each) => each === word);
-    const role = Object.hasOwn(ROLES, word) ? ROLES[word] : undefined;
-    return role ?? action ?? settings.refuse('allow', `${JSON.stringify(word)} is neither an action nor a role`);
-  });
-  return ACTIONS.filter((action) => actions.includes(action));
+  const unknown = words.find((word) => !ACTIONS_AND_ROLES.some((each) => each === word));
+  if (unknown !== undefined) settings.refuse('allow', `${JSON.stringify(unknown)} is neither an action nor a role`);
+  return actionsIn(words);
 }
 
 /** The settings of a command that names an API key or a user. */

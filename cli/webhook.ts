@@ -35,6 +35,7 @@ function addSettings(command: Command): Command {
     .option('--backoff-max <duration>', '… up to this (default: 5m)')
     .option('--on-undeliverable <what>', 'park: park the event and go on (default); pause: keep it and pause')
     .option('--max-redirects <n>', 'follow so many redirects (default: 0)')
+    .option('--max-per-minute <n>', 'send so many requests a minute at most (default: 0, no limit)')
     .option('--json', 'print the webhook as one object');
 }
 
@@ -49,6 +50,7 @@ const SETTINGS = [
   'backoff-max',
   'on-undeliverable',
   'max-redirects',
+  'max-per-minute',
 ] as const;
 
 async function settingsOf(settings: Settings): Promise<WebhookChanges> {
@@ -62,6 +64,7 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
     backoffMaxMs: settings.parsed('backoff-max', durationOf),
     onUndeliverable: settings.parsed('on-undeliverable', (text) => oneOf(text, ['park', 'pause'])),
     maxRedirects: settings.integer('max-redirects', 0, LIMITS.webhookRedirects),
+    maxPerMinute: settings.integer('max-per-minute', 0, LIMITS.webhookPerMinuteMax),
   };
 }
 
@@ -260,6 +263,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['max deliveries', `${webhook.maxDeliveries}, then ${webhook.onUndeliverable}`],
     ['back-off', `${webhook.backoffMs} ms, up to ${webhook.backoffMaxMs} ms`],
     ['max redirects', String(webhook.maxRedirects)],
+    ['max per minute', String(webhook.maxPerMinute || 'no limit')],
   ];
 }
 

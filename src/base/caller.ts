@@ -5,6 +5,25 @@ export const ACTIONS = ['append', 'read', 'consume', 'manage', 'admin', 'monitor
 
 export type Action = (typeof ACTIONS)[number];
 
+/** Sets of actions that have a name. */
+export const ROLES = {
+  admin: ACTIONS,
+  producer: ['append'],
+  consumer: ['read', 'consume'],
+  monitor: ['monitor'],
+} as const satisfies Record<string, readonly Action[]>;
+
+export type Role = keyof typeof ROLES;
+
+/** What may be named where a permission is granted. */
+export const ACTIONS_AND_ROLES = [...new Set([...ACTIONS, ...(Object.keys(ROLES) as Role[])])];
+
+/** The actions that some actions and roles stand for. */
+export function actionsIn(names: readonly string[]): Action[] {
+  const named = names.flatMap((name): readonly string[] => (Object.hasOwn(ROLES, name) ? ROLES[name as Role] : [name]));
+  return ACTIONS.filter((action) => named.includes(action));
+}
+
 /** Some actions, on some streams, on some of their namespaces. */
 export interface Permission {
   readonly actions: readonly Action[];

@@ -15,6 +15,8 @@ export const WEBHOOK_LIMITS = {
   /** A connection to a target is kept for so long: many servers close theirs after 5 s. */
   webhookIdleMs: 4000,
   webhookRedirects: 5,
+  /** The highest rate limit of a webhook: a request each millisecond. */
+  webhookPerMinuteMax: 60_000,
   /** A client waits 30 s for what comes of a test. */
   webhookTimeoutMsMax: 25_000,
   /** Once a target has told its status, the rest of the answer has so long to come. */

@@ -1,13 +1,18 @@
-import type { Permission } from '../base/index.js';
+import type { Action, Permission, Role } from '../base/index.js';
 import { ACTIONS, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY } from '../rpc/index.js';
-import { permissionToProto, proto } from '../wire/index.js';
+import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 
 const ACCESS = proto.AccessServiceDefinition;
+
+/** A permission that is asked for. What is left out is no bound. */
+export interface Grant extends Partial<Omit<Permission, 'actions'>> {
+  readonly actions: readonly (Action | Role)[];
+}
 
 /** An API key or a user, without its secret. */
 export interface AccountInfo {
@@ -48,7 +53,7 @@ export interface TokenOptions extends CallOptions {
   readonly user?: string | undefined;
   readonly password?: string | undefined;
   /** A part of what its holder may do; absent: all of that. */
-  readonly permissions?: readonly Permission[] | undefined;
+  readonly permissions?: readonly Grant[] | undefined;
   /** Default: as long as the node allows, which is a day unless `--max-token-age` says otherwise. */
   readonly lifetimeMs?: number | undefined;
 }
@@ -95,10 +100,10 @@ export class Access {
    * Makes an API key, and resolves with its secret, which nobody can be told again. Rejects with ALREADY_EXISTS where
    * there is one of that name.
    */
-  async createKey(name: string, permissions: readonly Permission[], options: AccountOptions = {}): Promise<NewApiKey> {
+  async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, permissions: checked(permissions).map(permissionToProto), rateLimits };
+    const request = { name, permissions: checked(permissions), rateLimits };
     const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, { signal: signalOf(options) });
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
@@ -135,13 +140,13 @@ export class Access {
   async createUser(
     name: string,
     password: string,
-    permissions: readonly Permission[],
+    permissions: readonly Grant[],
     options: AccountOptions = {},
   ): Promise<AccountInfo> {
     checkText(name, 'name');
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, password, permissions: checked(permissions).map(permissionToProto), rateLimits };
+    const request = { name, password, permissions: checked(permissions), rateLimits };
     const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, { signal: signalOf(options) });
     return infoOf(user);
   }
@@ -192,7 +197,7 @@ export class Access {
   async createToken(options: TokenOptions = {}): Promise<NewToken> {
     checkOptions(options, { user: 'string', password: 'string', lifetimeMs: 'number' });
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
-    const request = { user, password, permissions: checked(permissions).map(permissionToProto), lifetimeMs };
+    const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // It is not given up when it is overdue, as a read is: a busy node takes seconds for a password.
     return await askInTurn(this.context, ACCESS, 'createToken', request, repeatable(options));
   }
@@ -204,14 +209,14 @@ function rateLimitsOf({ rateLimits = [] }: AccountOptions): string[] {
 }
 
 /** Permissions from JavaScript may be anything. */
-function checked(permissions: readonly Permission[]): readonly Permission[] {
+function checked(permissions: readonly Grant[]): proto.Permission[] {
   if (!Array.isArray(permissions)) throw invalidArgument('permissions: is not a list');
   return permissions.map((permission: unknown, at) => {
     const field = `permissions[${at}]`;
     if (typeof permission !== 'object' || permission === null) throw invalidArgument(`${field}: is not an object`);
-    const { actions, streams = [], namespaces = [] } = permission as Permission;
+    const { actions, streams = [], namespaces = [] } = permission as Grant;
     for (const [name, texts] of Object.entries({ actions, streams, namespaces })) checkTexts(texts, `${field}.${name}`);
-    return { actions, streams, namespaces };
+    return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };
   });
 }
 

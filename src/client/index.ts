@@ -1,9 +1,10 @@
-export { type Action, type ErrorCode, FlotillaError, type Permission } from '../base/index.js';
+export { type Action, type ErrorCode, FlotillaError, type Permission, type Role } from '../base/index.js';
 export type { EventJson, NonDurableEventJson } from '../wire/index.js';
 export {
   Access,
   type AccessOptions,
   type AccountInfo,
+  type Grant,
   type NewApiKey,
   type NewToken,
   type RotationOptions,

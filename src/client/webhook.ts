@@ -25,6 +25,8 @@ export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeout
   readonly onUndeliverable?: (typeof UNDELIVERABLE)[number] | undefined;
   /** Redirects that are followed. Default: none. */
   readonly maxRedirects?: number | undefined;
+  /** So many requests a minute at most, evenly spaced. Default: 0, which is no limit. */
+  readonly maxPerMinute?: number | undefined;
 }
 
 type Members = Pick<GroupOptions, 'maxInFlight' | 'maxInFlightPerMember'>;
@@ -43,6 +45,7 @@ export interface WebhookInfo extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' 
   readonly timeoutMs: number;
   readonly onUndeliverable: (typeof UNDELIVERABLE)[number];
   readonly maxRedirects: number;
+  readonly maxPerMinute: number;
   /** Why nothing is sent; empty: it is. */
   readonly pausedFor: string;
 }
@@ -157,11 +160,12 @@ export async function webhooksOf(context: ClientContext, options: CallOptions): 
 
 function settingsOf(options: WebhookChanges): proto.WebhookSettings {
   checkOptions(options, { url: 'string' });
-  const { url = '', timeoutMs = 0, maxRedirects = 0 } = options;
+  const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = groupSettingsOf(options);
   return {
     // 0 stands for what is not said.
     maxRedirects: options.maxRedirects === 0 ? -1 : maxRedirects,
+    maxPerMinute: options.maxPerMinute === 0 ? -1 : maxPerMinute,
     ...{ url, timeoutMs, filter, order, maxDeliveries, backoffMs, backoffMaxMs },
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
@@ -184,6 +188,7 @@ function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {
     timeoutMs: settings.timeoutMs,
     onUndeliverable: UNDELIVERABLE[settings.onUndeliverable - 1] ?? 'park',
     maxRedirects: Math.max(0, settings.maxRedirects),
+    maxPerMinute: Math.max(0, settings.maxPerMinute),
     pausedFor,
   };
 }

@@ -52,6 +52,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
     backoffMaxMs: backoffMaxMs || undefined,
     onUndeliverable: wordOf('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
     maxRedirects: settings.maxRedirects === 0 ? undefined : Math.max(0, settings.maxRedirects),
+    maxPerMinute: settings.maxPerMinute === 0 ? undefined : Math.max(0, settings.maxPerMinute),
   };
 }
 
@@ -67,13 +68,14 @@ function withSecret({ webhook, secret }: WebhookWithSecret): proto.CreateWebhook
 }
 
 function webhookToProto(info: WebhookInfo): proto.Webhook {
-  const { url, format, timeoutMs, maxRedirects, onUndeliverable, pausedFor, settings } = info;
+  const { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor, settings } = info;
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
   return {
     name: info.name,
     settings: {
       ...{ url, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
       maxRedirects: maxRedirects === 0 ? -1 : maxRedirects,
+      maxPerMinute: maxPerMinute === 0 ? -1 : maxPerMinute,
       filter: filterToProto(filter),
       order: GROUP_ORDERS.indexOf(order) + 1,
       format: WEBHOOK_FORMATS.indexOf(format) + 1,

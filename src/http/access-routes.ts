@@ -1,6 +1,7 @@
-import { ACTIONS, formatRateLimit, LIMITS } from '../base/index.js';
+import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../base/index.js';
 import type { ApiKey, User } from '../machine/cluster/index.js';
 import type { Service } from '../service/index.js';
+import * as answers from './answer-schemas.js';
 import { JSON_TYPE } from './json-texts.js';
 import { apiRoute, json, type Route } from './route.js';
 import type { Schema, ValueOf } from './schema.js';
@@ -13,7 +14,7 @@ const PERMISSIONS = {
   items: {
     type: 'object',
     properties: {
-      actions: { type: 'array', items: { type: 'string', enum: ACTIONS } },
+      actions: { type: 'array', items: { type: 'string', enum: ACTIONS_AND_ROLES } },
       streams: { ...NAMES, description: 'none: all' },
       namespaces: { ...NAMES, description: 'globs; none: all' },
     },
@@ -81,7 +82,7 @@ export function keyRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/keys',
-      { call: 'AccessService/ListApiKeys', summary: 'List API keys, by name', query: PAGE_QUERY },
+      { call: 'AccessService/ListApiKeys', summary: 'List API keys, by name', answer: answers.KEYS, query: PAGE_QUERY },
       async ({ caller, query: text }, query) => {
         const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath('/v1/keys', text));
         return json(200, { keys: items.map(accountToJson), next });
@@ -93,6 +94,7 @@ export function keyRoutes({ access }: Service): Route[] {
       {
         call: 'AccessService/CreateApiKey',
         summary: 'Make an API key; its secret is told this once',
+        answer: answers.KEY_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_KEY },
       },
       async ({ caller, body }) => {
@@ -105,7 +107,7 @@ export function keyRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/keys/{name}',
-      { call: 'AccessService/GetApiKey', summary: 'What an API key may do' },
+      { call: 'AccessService/GetApiKey', summary: 'What an API key may do', answer: answers.ACCOUNT },
       async ({ caller, names }) => json(200, accountToJson(await access.apiKey(caller, names['name'] ?? ''))),
     ),
     apiRoute(
@@ -114,6 +116,7 @@ export function keyRoutes({ access }: Service): Route[] {
       {
         call: 'AccessService/RotateApiKey',
         summary: 'Give an API key another secret',
+        answer: answers.NEW_SECRET,
         body: { [JSON_TYPE]: ROTATION },
       },
       async ({ caller, names, body }) => {
@@ -138,7 +141,7 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/users',
-      { call: 'AccessService/ListUsers', summary: 'List users, by name', query: PAGE_QUERY },
+      { call: 'AccessService/ListUsers', summary: 'List users, by name', answer: answers.USERS, query: PAGE_QUERY },
       async ({ caller, query: text }, query) => {
         const { items, next } = pageOf(await access.users(caller), query, nextPath('/v1/users', text));
         return json(200, { users: items.map(accountToJson), next });
@@ -147,7 +150,12 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'POST',
       '/v1/users',
-      { call: 'AccessService/CreateUser', summary: 'Make a user', body: { [JSON_TYPE]: NEW_USER } },
+      {
+        call: 'AccessService/CreateUser',
+        summary: 'Make a user',
+        answer: answers.ACCOUNT,
+        body: { [JSON_TYPE]: NEW_USER },
+      },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
         const request = { ...user, permissions: permissions.map(whole), rateLimits };
@@ -158,7 +166,7 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/users/{name}',
-      { call: 'AccessService/GetUser', summary: 'What a user may do' },
+      { call: 'AccessService/GetUser', summary: 'What a user may do', answer: answers.ACCOUNT },
       async ({ caller, names }) => json(200, accountToJson(await access.user(caller, names['name'] ?? ''))),
     ),
     apiRoute(
@@ -209,6 +217,7 @@ export function tokenRoutes({ tokens }: Service): Route[] {
       {
         call: 'AccessService/CreateToken',
         summary: 'Log in with a password, or make a token for the caller itself',
+        answer: answers.TOKEN,
         isOpen: true,
         body: { [JSON_TYPE]: NEW_TOKEN },
       },

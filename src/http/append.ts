@@ -90,9 +90,9 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
   return events;
 }
 
-export function receiptToJson({ firstId, lastId, count, incarnation, deadLetters }: Receipt): Record<string, unknown> {
+export function receiptToJson({ firstId, lastId, deadLetters, ...receipt }: Receipt): Record<string, unknown> {
   const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
-  return { ...ids, count, incarnation, ...(deadLetters.length > 0 && { deadLetters }) };
+  return { ...ids, ...receipt, ...(deadLetters.length > 0 && { deadLetters }) };
 }
 
 /** The header comes once for each condition, of which Node.js makes one with commas between them. */

@@ -1,4 +1,5 @@
 import type { Service } from '../service/index.js';
+import * as answers from './answer-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 
 export function clusterRoutes({ cluster }: Service): Route[] {
@@ -6,7 +7,7 @@ export function clusterRoutes({ cluster }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/cluster',
-      { call: 'ClusterService/GetStatus', summary: 'The nodes, and how they are' },
+      { call: 'ClusterService/GetStatus', summary: 'The nodes, and how they are', answer: answers.CLUSTER },
       async ({ caller }) => {
         const { actor: actorId, ...status } = await cluster.status(caller);
         return json(200, { ...status, actorId });

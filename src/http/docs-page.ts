@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { packageFile } from '../rpc/server.js';
 import type { Answer, Route } from './route.js';
 
 /** The script is all that the page needs, and what it may ask for is this server. */
@@ -30,21 +31,23 @@ const POLICY = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-/** A page to read about the API and to try it, which needs nothing from outside. */
+/** A page to read about the API and to try it, and one about gRPC. They need nothing from outside. */
 export function docsRoutes(): Route[] {
-  const page = async (): Promise<Answer> => ({
+  const page = (body: string): Answer => ({
     status: 200,
     contentType: 'text/html; charset=utf-8',
     headers: { 'Content-Security-Policy': POLICY },
-    body: PAGE,
+    body,
   });
   const script = async (): Promise<Answer> => ({
     status: 200,
     contentType: 'text/javascript; charset=utf-8',
     body: await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8'),
   });
+  const protocol = async (): Promise<Answer> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
   return [
-    { method: 'GET', path: '/v1/docs', run: page },
+    { method: 'GET', path: '/v1/docs', run: async () => page(PAGE) },
+    { method: 'GET', path: '/v1/protocol', run: protocol },
     { method: 'GET', path: '/v1/docs.js', run: script },
   ];
 }

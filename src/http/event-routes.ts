@@ -2,6 +2,7 @@ import { LIMITS } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import type { Service, TracedEvent } from '../service/index.js';
 import { eventToJson } from '../wire/index.js';
+import * as answers from './answer-schemas.js';
 import { append } from './append.js';
 import { CLOUD_EVENT, EVENT, NEW_EVENT } from './event-json-schema.js';
 import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from './event-texts.js';
@@ -37,15 +38,16 @@ export function eventRoutes({ events, traces }: Service): Route[] {
       {
         call: 'EventService/Append',
         summary: 'Append events: one, an array, or one on each line',
+        answer: answers.APPENDED,
         query: APPEND_QUERY,
         headers: APPEND_HEADERS,
         body: {
-          [JSON_TYPE]: NEW_EVENT,
+          [JSON_TYPE]: { anyOf: [NEW_EVENT, answers.listOf(NEW_EVENT)] },
           [NDJSON_TYPE]: NEW_EVENT,
           [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
-          [CLOUD_EVENTS_TYPE]: CLOUD_EVENT,
+          [CLOUD_EVENTS_TYPE]: answers.listOf(CLOUD_EVENT),
         },
-        answers: [JSON_TYPE, NDJSON_TYPE],
+        otherAnswers: { [NDJSON_TYPE]: answers.APPENDED_LINE },
       },
       (request, query) => append(events, request, query),
     ),
@@ -55,9 +57,14 @@ export function eventRoutes({ events, traces }: Service): Route[] {
       {
         call: 'EventService/Read',
         summary: 'Read events: a page, or as an event stream all there are and will be',
+        answer: answers.EVENTS,
         query: EVENTS_QUERY,
         headers: { 'Last-Event-ID': { type: 'string', description: 'of an event stream: go on behind this event' } },
-        answers: [JSON_TYPE, NDJSON_TYPE, EVENT_STREAM_TYPE, CLOUD_EVENTS_TYPE],
+        otherAnswers: {
+          [NDJSON_TYPE]: EVENT,
+          [EVENT_STREAM_TYPE]: { type: 'string', description: 'the data of each message is an event as JSON' },
+          [CLOUD_EVENTS_TYPE]: answers.listOf({ ...CLOUD_EVENT, additionalProperties: {} }),
+        },
       },
       async (request, query) => read(events, request, query),
     ),
@@ -73,7 +80,12 @@ export function eventRoutes({ events, traces }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events/{id}/trace',
-      { call: 'TraceService/Trace', summary: 'What an event caused, or what caused it', query: TRACE_QUERY },
+      {
+        call: 'TraceService/Trace',
+        summary: 'What an event caused, or what caused it',
+        answer: answers.TRACE,
+        query: TRACE_QUERY,
+      },
       async ({ caller, names, signal }, query) => {
         const { stream = '', id = '' } = names;
         const body = async (send: Send): Promise<void> => {

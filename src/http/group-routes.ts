@@ -4,6 +4,7 @@ import { GROUP_ORDERS } from '../machine/stream/index.js';
 import type { GroupInfo, GroupStart, Service } from '../service/index.js';
 import type { Delivery, ParkedEvent, Settlement } from '../stream/index.js';
 import { eventToJson } from '../wire/index.js';
+import * as answers from './answer-schemas.js';
 import { JSON_TYPE } from './json-texts.js';
 import { timeOf } from './read.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
@@ -110,7 +111,12 @@ export function channelRoutes({ channels }: Service): Route[] {
     apiRoute(
       'GET',
       CHANNELS,
-      { call: 'ChannelService/ListChannels', summary: 'List channels, by name', query: PAGE_QUERY },
+      {
+        call: 'ChannelService/ListChannels',
+        summary: 'List channels, by name',
+        answer: answers.CHANNELS,
+        query: PAGE_QUERY,
+      },
       async ({ caller, names, query: text, signal }, query) => {
         const { stream } = named(names);
         const path = nextPath(`/v1/streams/${stream}/channels`, text);
@@ -121,14 +127,19 @@ export function channelRoutes({ channels }: Service): Route[] {
     apiRoute(
       'POST',
       CHANNELS,
-      { call: 'ChannelService/CreateChannel', summary: 'Make a channel', body: { [JSON_TYPE]: NEW_CHANNEL } },
+      {
+        call: 'ChannelService/CreateChannel',
+        summary: 'Make a channel',
+        answer: answers.CHANNEL,
+        body: { [JSON_TYPE]: NEW_CHANNEL },
+      },
       async ({ caller, names, body }) =>
         json(201, await channels.create(caller, { ...named(names), ...(await body.json(NEW_CHANNEL)) })),
     ),
     apiRoute(
       'GET',
       `${CHANNELS}/{name}`,
-      { call: 'ChannelService/GetChannel', summary: 'What a channel selects' },
+      { call: 'ChannelService/GetChannel', summary: 'What a channel selects', answer: answers.CHANNEL },
       async ({ caller, names, signal }) => json(200, await channels.show(caller, named(names), signal)),
     ),
     apiRoute(
@@ -148,7 +159,12 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'GET',
       GROUPS,
-      { call: 'GroupService/ListGroups', summary: 'List consumer groups, by name', query: PAGE_QUERY },
+      {
+        call: 'GroupService/ListGroups',
+        summary: 'List consumer groups, by name',
+        answer: answers.GROUPS,
+        query: PAGE_QUERY,
+      },
       async ({ caller, names, query: text }, query) => {
         const { stream } = named(names);
         const path = nextPath(`/v1/streams/${stream}/groups`, text);
@@ -159,7 +175,12 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'POST',
       GROUPS,
-      { call: 'GroupService/CreateGroup', summary: 'Make a consumer group', body: { [JSON_TYPE]: NEW_GROUP } },
+      {
+        call: 'GroupService/CreateGroup',
+        summary: 'Make a consumer group',
+        answer: answers.GROUP,
+        body: { [JSON_TYPE]: NEW_GROUP },
+      },
       async ({ caller, names, body }) => {
         const { name, settings = {}, ...start } = await body.json(NEW_GROUP);
         const request = { ...named(names), name, settings, start: startOf(start) };
@@ -169,7 +190,7 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'GET',
       `${GROUPS}/{name}`,
-      { call: 'GroupService/GetGroup', summary: 'How far a group is, and who its members are' },
+      { call: 'GroupService/GetGroup', summary: 'How far a group is, and who its members are', answer: answers.GROUP },
       async ({ caller, names }) => json(200, groupToJson(await groups.show(caller, named(names)))),
     ),
     apiRoute(
@@ -178,6 +199,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       {
         call: 'GroupService/SetGroup',
         summary: 'Change settings of a group; what is left out stays as it is',
+        answer: answers.GROUP,
         body: { [JSON_TYPE]: GROUP_CHANGES },
       },
       async ({ caller, names, body }) => {
@@ -194,18 +216,27 @@ export function groupRoutes({ groups }: Service): Route[] {
         return json(200, {});
       },
     ),
-    apiRoute(
-      'POST',
-      `${GROUPS}/{name}/reset`,
-      { call: 'GroupService/ResetGroup', summary: 'Set a group back, or on', body: { [JSON_TYPE]: RESET } },
-      async ({ caller, names, body }) => {
-        const start = startOf(await body.json(RESET));
-        return json(200, groupToJson(await groups.reset(caller, { ...named(names), start })));
-      },
-    ),
+    resetRoute(groups),
     ...memberRoutes(groups),
     ...parkedRoutes(groups),
   ];
+}
+
+function resetRoute(groups: Service['groups']): Route {
+  return apiRoute(
+    'POST',
+    `${GROUPS}/{name}/reset`,
+    {
+      call: 'GroupService/ResetGroup',
+      summary: 'Set a group back, or on',
+      answer: answers.GROUP,
+      body: { [JSON_TYPE]: RESET },
+    },
+    async ({ caller, names, body }) => {
+      const start = startOf(await body.json(RESET));
+      return json(200, groupToJson(await groups.reset(caller, { ...named(names), start })));
+    },
+  );
 }
 
 /** For members that can't keep a stream open: what they are given is answered for in another call. */
@@ -214,7 +245,13 @@ function memberRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'POST',
       `${GROUPS}/{name}/pull`,
-      { call: 'GroupService/Consume', id: 'pull', summary: 'Take events of a group', body: { [JSON_TYPE]: PULL } },
+      {
+        call: 'GroupService/Consume',
+        id: 'pull',
+        summary: 'Take events of a group',
+        answer: answers.DELIVERIES,
+        body: { [JSON_TYPE]: PULL },
+      },
       async ({ caller, names, body, signal }) => {
         const { limit = PULLED_EVENTS, waitMs = 0 } = await body.json(PULL);
         const deliveries = await groups.pull(caller, { ...named(names), limit, waitMs }, signal);
@@ -262,7 +299,12 @@ function parkedRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'GET',
       `${GROUPS}/{name}/parked`,
-      { call: 'GroupService/ListParked', summary: 'Events that a group has given up', query: PARKED_PAGE_QUERY },
+      {
+        call: 'GroupService/ListParked',
+        summary: 'Events that a group has given up',
+        answer: answers.PARKED,
+        query: PARKED_PAGE_QUERY,
+      },
       async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, glob: globs, after }) => {
         const { stream, name: group } = named(names);
         const terms = {
@@ -280,13 +322,23 @@ function parkedRoutes(groups: Service['groups']): Route[] {
     apiRoute(
       'POST',
       `${GROUPS}/{name}/parked/replay`,
-      { call: 'GroupService/ReplayParked', summary: 'Give parked events to the group again', query: UNPARK_QUERY },
+      {
+        call: 'GroupService/ReplayParked',
+        summary: 'Give parked events to the group again',
+        answer: answers.UNPARKED,
+        query: UNPARK_QUERY,
+      },
       async ({ caller, names }, query) => json(200, { count: await groups.replay(caller, unparkingOf(names, query)) }),
     ),
     apiRoute(
       'DELETE',
       `${GROUPS}/{name}/parked`,
-      { call: 'GroupService/DropParked', summary: 'Give parked events up for good', query: UNPARK_QUERY },
+      {
+        call: 'GroupService/DropParked',
+        summary: 'Give parked events up for good',
+        answer: answers.UNPARKED,
+        query: UNPARK_QUERY,
+      },
       async ({ caller, names }, query) => json(200, { count: await groups.drop(caller, unparkingOf(names, query)) }),
     ),
   ];

@@ -35,8 +35,8 @@ export interface HttpServerOptions {
   readonly exposition: () => Promise<{ readonly contentType: string; readonly body: string }>;
   /** What it shows of itself; absent: connections are plain. */
   readonly certificates?: ServerCertificates | undefined;
-  /** Throws unless who sends this header may read the metrics. */
-  readonly requireMonitor?: ((authorization: string | undefined) => void) | undefined;
+  /** Throws unless who sends this header may read the metrics. With a `peer` the refusal is logged. */
+  readonly requireMonitor?: ((authorization: string | undefined, peer?: string) => void) | undefined;
   /** What is served below /v1; absent: nothing. */
   readonly api?: Api | undefined;
   /** Other servers whose pages may call: https://shop.example. */
@@ -211,8 +211,8 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
     {
       method: 'GET',
       path: '/metrics',
-      run: async ({ headers }) => {
-        requireMonitor?.(headers.authorization);
+      run: async ({ headers, address }) => {
+        requireMonitor?.(headers.authorization, address);
         return { status: 200, ...(await metrics()) };
       },
     },

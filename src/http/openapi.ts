@@ -1,16 +1,12 @@
+import { NOTHING, PROBLEM } from './answer-schemas.js';
 import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
 import type { Operation, Route } from './route.js';
 import type { Schema } from './schema.js';
 
-const PROBLEM: Schema = {
-  type: 'object',
-  description: 'RFC 9457; code is one of docs/errors.md',
-  properties: { status: { type: 'integer' }, code: { type: 'string' }, detail: { type: 'string' } },
-};
-
 const ABOUT =
   'Append events to streams, read and follow them, and look after a cluster. Any node takes any call. Where the ' +
-  'cluster has a key, each call needs an API key or a token.';
+  'cluster has a key, each call needs an API key or a token. Websockets (/v1/streams/{stream}/socket) and ' +
+  'CloudEvents in binary mode are described in docs/http.md. [The protocol over gRPC](protocol) has its own page.';
 
 /** Of names in a path. */
 const EXAMPLES: Readonly<Record<string, string>> = { stream: 'default', id: '1.1' };
@@ -32,7 +28,7 @@ export function openApiOf(routes: readonly Route[]): Record<string, unknown> {
 }
 
 function operationToJson(path: string, operation: Operation): Record<string, unknown> {
-  const { call, summary, query = {}, headers = {}, body, answers = [JSON_TYPE], answer = {} } = operation;
+  const { call, summary, query = {}, headers = {}, body, answer = NOTHING, otherAnswers } = operation;
   const [service = '', name = call] = call.split('/');
   const { id = name.charAt(0).toLowerCase() + name.slice(1) } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, each = '']) => each);
@@ -48,7 +44,7 @@ function operationToJson(path: string, operation: Operation): Record<string, unk
     parameters,
     ...(body && { requestBody: { required: true, content: bodiesOf(body) } }),
     responses: {
-      '2XX': { description: 'done', content: contentOf(Object.fromEntries(answers.map((type) => [type, answer]))) },
+      '2XX': { description: 'done', content: contentOf({ [JSON_TYPE]: answer, ...otherAnswers }) },
       default: { description: 'refused, or failed', content: contentOf({ 'application/problem+json': PROBLEM }) },
     },
   };
@@ -74,7 +70,8 @@ function bodiesOf(schemas: Readonly<Record<string, Schema>>): Record<string, unk
 /** The least that passes, so that nobody who tries a call has to take anything out first. */
 function exampleOf({ examples: [example] = [], type, enum: words, minimum, ...parts }: Schema): unknown {
   if (example !== undefined) return example;
-  const { items = {}, properties = {}, required = [] } = parts;
+  const { items = {}, properties = {}, required = [], anyOf: [first] = [] } = parts;
+  if (first !== undefined) return exampleOf(first);
   if (type === 'object') return Object.fromEntries(required.map((key) => [key, exampleOf(properties[key] ?? {})]));
   if (type === 'array') return [exampleOf(items)];
   if (type === 'integer') return minimum ?? 0;

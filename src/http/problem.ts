@@ -6,10 +6,13 @@ export interface Problem extends Readonly<Record<string, unknown>> {
   /** One of docs/errors.md. */
   readonly code: ErrorCode;
   readonly detail: string;
+  /** HOST:PORT of its gRPC port. */
+  readonly leader?: string | undefined;
+  readonly retryAfterMs?: number | undefined;
 }
 
-export function problemOf({ code, message }: FlotillaError): Problem {
-  return { status: ERRORS[code].http, code, detail: inJsonTerms(message) };
+export function problemOf({ code, message, leader, retryAfterMs }: FlotillaError): Problem {
+  return { status: ERRORS[code].http, code, detail: inJsonTerms(message), leader, retryAfterMs };
 }
 
 /** Whether a caller is to hear of it; anything else is a defect of the node's own. */

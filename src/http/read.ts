@@ -21,6 +21,7 @@ export const READ_QUERY = {
   where: { ...TEXTS, description: 'all of these, such as data.total >= 100' },
   channel: { type: 'string', description: 'what this channel selects, in place of the above' },
   startAfter: { type: 'string', description: 'begin behind this event' },
+  incarnation: { type: 'string', description: 'of the stream that the ids are from: another one is refused' },
   endBefore: { type: 'string', description: 'end before this event' },
   since: {
     type: 'string',
@@ -86,6 +87,7 @@ export function readOf({ stream = '' }: Request['names'], query: ReadQuery): Rea
     stream,
     filter: { globs, exclude, ignoreCase, types, where },
     channel,
+    incarnation: query.incarnation ?? '',
     startAfter,
     endBefore,
     sinceMs: timeOf(since, 'since'),
@@ -117,9 +119,11 @@ async function sendPage(
   const list = new JsonList('events', send);
   let count = 0;
   let lastId = '';
+  let incarnation = '';
   const sink: ReadSink = {
     whenOpen: send.whenOpen,
     send: (part) => {
+      if (part.kind === 'started') ({ incarnation } = part);
       if (part.kind !== 'events') return undefined;
       const page = part.events.slice(0, Math.max(0, terms.limit - count)).map(eventToJson);
       count += part.events.length;
@@ -132,7 +136,9 @@ async function sendPage(
   next.delete('last');
   next.delete('total');
   next.set(terms.backwards === true ? 'endBefore' : 'startAfter', lastId);
+  next.set('incarnation', incarnation);
   await list.end({
+    incarnation,
     next: count < terms.limit ? undefined : `/v1/streams/${terms.stream}/events?${next}`,
     total: total ? count : undefined,
   });

@@ -1,8 +1,9 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Writable } from 'node:stream';
-import { type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, LIMITS } from '../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../rpc/server.js';
 import { acceptsGzip, gzipTo } from './compression.js';
+import type { Problem } from './problem.js';
 import { EVENT_STREAM_TYPE, isEventSource } from './read.js';
 import type { Answer, Send } from './route.js';
 
@@ -78,15 +79,15 @@ export class Reply {
     this.response.destroy();
   }
 
-  /** What went wrong, as RFC 9457 has it; `code` is one of docs/errors.md. */
-  sendProblem(status: number, detail: string, code?: ErrorCode, headers: Headers = {}): void {
+  /** What went wrong, as RFC 9457 has it. */
+  sendProblem({ status, code, ...rest }: Problem, headers: Headers = {}): void {
     const { response } = this;
     // What was sent can't be taken back: that it is not whole shows by the end of the connection.
     if (response.headersSent) {
       response.socket?.destroySoon();
       return;
     }
-    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, detail };
+    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest };
     const text = `${JSON.stringify(problem)}\n`;
     const waitSeconds = headers['Retry-After'];
     // An EventSource gives up for good at any status but 200, and comes again where a stream ends.

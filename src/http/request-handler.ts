@@ -106,12 +106,13 @@ export class RequestHandler {
     if (this.origins.greet(request, response)) return;
     const [path = '', query = ''] = url.split(/\?(.*)/s, 2);
     const found = this.router.find(path);
-    if (found === undefined) return reply.sendProblem(404, NOWHERE);
+    if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: NOWHERE });
     const { names, routes } = found;
     const route = routes.get(method === 'HEAD' ? 'GET' : method);
     if (route === undefined) {
       const methods = [...routes.keys()].flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : each)).join(', ');
-      return reply.sendProblem(405, `only ${methods} are answered here`, undefined, { Allow: methods });
+      const detail = `only ${methods} are answered here`;
+      return reply.sendProblem({ status: 405, code: 'INVALID_ARGUMENT', detail }, { Allow: methods });
     }
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
@@ -253,17 +254,13 @@ export class RequestHandler {
     // A caller that is gone ends what was going on for it, in one way or another.
     if (reply.signal.aborted) return 'CANCELLED';
     if (problem === undefined) logger.error({ error, path }, 'an HTTP request failed');
-    const { status, code, detail } = problem ?? FAILURE;
-    reply.sendProblem(status, detail, code, {
+    const { code, retryAfterMs = 1000 } = problem ?? FAILURE;
+    reply.sendProblem(problem ?? FAILURE, {
       ...(code === 'UNAUTHENTICATED' && { 'WWW-Authenticate': 'Bearer' }),
-      ...(ERRORS[code].retryable && { 'Retry-After': retryAfterSeconds(error) }),
+      ...(ERRORS[code].retryable && { 'Retry-After': Math.ceil(retryAfterMs / 1000) }),
     });
     return code;
   }
-}
-
-function retryAfterSeconds(error: unknown): number {
-  return error instanceof FlotillaError && error.retryAfterMs !== undefined ? Math.ceil(error.retryAfterMs / 1000) : 1;
 }
 
 const FAILURE: Problem = {

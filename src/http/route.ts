@@ -58,10 +58,10 @@ export interface Operation {
   readonly headers?: Readonly<Record<string, Schema>>;
   /** Schemas by content type. */
   readonly body?: Readonly<Record<string, Schema>>;
-  /** Content types of the answer, the default one first; none: JSON. */
-  readonly answers?: readonly string[];
-  /** What they hold. */
+  /** What it answers as JSON; absent: an empty object. */
   readonly answer?: Schema;
+  /** Schemas by content type; that of NDJSON describes one line. */
+  readonly otherAnswers?: Readonly<Record<string, Schema>>;
 }
 
 /** What a caller may do that has opened a websocket, and what is told of it. */

@@ -9,6 +9,8 @@ export interface Schema {
   readonly description?: string;
   /** What the API's page begins with; without any it has the keys that are required. */
   readonly examples?: readonly unknown[];
+  /** For the document only: {@link checkValue} does not look at it. */
+  readonly anyOf?: readonly Schema[];
   readonly enum?: readonly string[];
   readonly minimum?: number;
   readonly maximum?: number;

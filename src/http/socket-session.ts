@@ -104,7 +104,10 @@ export class SocketSession {
       this.caller = await this.answered('EventService/Socket', async () => this.options.authenticate(credential));
       return await this.options.socket.send({ op: 'authenticated' });
     }
-    if (this.caller === NOBODY) throw new FlotillaError('UNAUTHENTICATED', 'op: authenticate comes first');
+    if (this.caller === NOBODY) {
+      this.options.onAnswered('EventService/Socket', 'UNAUTHENTICATED');
+      throw new FlotillaError('UNAUTHENTICATED', 'op: authenticate comes first');
+    }
     switch (op) {
       case 'subscribe':
         return this.subscribe(check(op));

@@ -2,6 +2,7 @@ import { LIMITS } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machine/stream/index.js';
 import type { NamespaceSummary, Service, StreamInfo } from '../service/index.js';
+import * as answers from './answer-schemas.js';
 import { JSON_TYPE } from './json-texts.js';
 import { type Answer, apiRoute, JsonList, json, type Request, type Route, type Send } from './route.js';
 import type { Schema, ValueOf } from './schema.js';
@@ -46,7 +47,12 @@ export function streamRoutes({ streams }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams',
-      { call: 'StreamService/ListStreams', summary: 'List streams, by name', query: PAGE_QUERY },
+      {
+        call: 'StreamService/ListStreams',
+        summary: 'List streams, by name',
+        answer: answers.STREAMS,
+        query: PAGE_QUERY,
+      },
       async ({ caller, query: text }, query) => {
         const { items, next } = pageOf(await streams.list(caller), query, nextPath('/v1/streams', text));
         return json(200, { streams: items, next });
@@ -55,7 +61,12 @@ export function streamRoutes({ streams }: Service): Route[] {
     apiRoute(
       'POST',
       '/v1/streams',
-      { call: 'StreamService/CreateStream', summary: 'Make a stream', body: { [JSON_TYPE]: NEW_STREAM } },
+      {
+        call: 'StreamService/CreateStream',
+        summary: 'Make a stream',
+        answer: answers.STREAM_SUMMARY,
+        body: { [JSON_TYPE]: NEW_STREAM },
+      },
       async ({ caller, body }) => {
         const { name: stream, replicas = 0, ...settings } = await body.json(NEW_STREAM);
         const { changes, validation } = changesOf(settings);
@@ -66,7 +77,7 @@ export function streamRoutes({ streams }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}',
-      { call: 'StreamService/GetStream', summary: 'What a stream holds, and how it is set' },
+      { call: 'StreamService/GetStream', summary: 'What a stream holds, and how it is set', answer: answers.STREAM },
       async ({ caller, names, signal }) => json(200, infoToJson(await streams.show(caller, named(names), signal))),
     ),
     apiRoute(
@@ -75,6 +86,7 @@ export function streamRoutes({ streams }: Service): Route[] {
       {
         call: 'StreamService/SetStream',
         summary: 'Change settings; what is left out stays as it is',
+        answer: answers.STREAM,
         body: { [JSON_TYPE]: CHANGES },
       },
       async ({ caller, names, body }) => {
@@ -91,23 +103,32 @@ export function streamRoutes({ streams }: Service): Route[] {
         return json(200, {});
       },
     ),
-    apiRoute(
-      'GET',
-      '/v1/streams/{stream}/namespaces',
-      { call: 'NamespaceService/ListNamespaces', summary: 'List namespaces that have events', query: NAMESPACES_QUERY },
-      async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
-        const { stream } = named(names);
-        const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
-        const path = nextPath(`/v1/streams/${stream}/namespaces`, text);
-        return listAnswer('namespaces', parts, {
-          limit,
-          toJson: summaryToJson,
-          keyOf: ({ namespace }) => namespace,
-          path,
-        });
-      },
-    ),
+    namespacesRoute(streams),
   ];
+}
+
+function namespacesRoute(streams: Service['streams']): Route {
+  return apiRoute(
+    'GET',
+    '/v1/streams/{stream}/namespaces',
+    {
+      call: 'NamespaceService/ListNamespaces',
+      summary: 'List namespaces that have events',
+      answer: answers.NAMESPACES,
+      query: NAMESPACES_QUERY,
+    },
+    async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
+      const { stream } = named(names);
+      const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
+      const path = nextPath(`/v1/streams/${stream}/namespaces`, text);
+      return listAnswer('namespaces', parts, {
+        limit,
+        toJson: summaryToJson,
+        keyOf: ({ namespace }) => namespace,
+        path,
+      });
+    },
+  );
 }
 
 function named({ stream = '' }: Request['names']): { readonly stream: string } {

@@ -50,7 +50,7 @@ export class TailSubscription implements Subscription {
     signal.addEventListener('abort', () => this.renew(), { once: true });
     const sink: ReadSink = {
       send: (part) => {
-        if (part.kind === 'started') return socket.send({ op: 'subscribed', id });
+        if (part.kind === 'started') return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
         if (part.kind === 'caught-up') return socket.send({ op: 'caught-up', id });
         if (part.kind === 'non-durable')
           return socket.send({

@@ -1,6 +1,7 @@
 import { LIMITS } from '../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Service, WebhookInfo } from '../service/index.js';
+import * as answers from './answer-schemas.js';
 import { FILTER, named, START, startOf } from './group-routes.js';
 import { JSON_TYPE } from './json-texts.js';
 import { apiRoute, json, type Route } from './route.js';
@@ -10,7 +11,7 @@ import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
 const COUNT = { type: 'integer', minimum: 1 } as const;
 
 const SETTINGS = {
-  url: { type: 'string', description: 'http or https' },
+  url: { type: 'string', description: 'http or https', examples: ['https://shop.example/hook'] },
   filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
   format: { type: 'string', enum: WEBHOOK_FORMATS },
@@ -20,6 +21,7 @@ const SETTINGS = {
   backoffMaxMs: COUNT,
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: { type: 'integer', minimum: 0 },
+  maxPerMinute: { type: 'integer', minimum: 0, description: 'requests; 0: no limit' },
 } as const;
 
 const SECRET = {
@@ -31,11 +33,11 @@ const NEW_WEBHOOK = {
   type: 'object',
   properties: {
     name: { type: 'string' },
-    settings: { type: 'object', properties: SETTINGS },
+    settings: { type: 'object', properties: SETTINGS, required: ['url'] },
     secret: SECRET,
     ...START,
   },
-  required: ['name'],
+  required: ['name', 'settings'],
 } as const satisfies Schema;
 const CHANGES = { type: 'object', properties: SETTINGS } as const satisfies Schema;
 const ROTATION = {
@@ -57,7 +59,12 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
     apiRoute(
       'GET',
       WEBHOOKS,
-      { call: 'WebhookService/ListWebhooks', summary: 'List webhooks, by name', query: PAGE_QUERY },
+      {
+        call: 'WebhookService/ListWebhooks',
+        summary: 'List webhooks, by name',
+        answer: answers.WEBHOOKS,
+        query: PAGE_QUERY,
+      },
       async ({ caller, names, query: text }, query) => {
         const { stream } = named(names);
         const path = nextPath(`/v1/streams/${stream}/webhooks`, text);
@@ -71,10 +78,11 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       {
         call: 'WebhookService/CreateWebhook',
         summary: 'Make a webhook; the answer alone has its secret',
+        answer: answers.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_WEBHOOK },
       },
       async ({ caller, names, body }) => {
-        const { name, settings = {}, secret = '', ...start } = await body.json(NEW_WEBHOOK);
+        const { name, settings, secret = '', ...start } = await body.json(NEW_WEBHOOK);
         const request = { ...named(names), name, settings, start: startOf(start), secret };
         const created = await webhooks.create(caller, request);
         return json(201, { ...webhookToJson(created.webhook), secret: created.secret });
@@ -83,7 +91,11 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
     apiRoute(
       'GET',
       `${WEBHOOKS}/{name}`,
-      { call: 'WebhookService/GetWebhook', summary: 'Where a webhook sends events, and how far it is' },
+      {
+        call: 'WebhookService/GetWebhook',
+        summary: 'Where a webhook sends events, and how far it is',
+        answer: answers.WEBHOOK,
+      },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.show(caller, named(names)))),
     ),
     apiRoute(
@@ -92,6 +104,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       {
         call: 'WebhookService/SetWebhook',
         summary: 'Change settings of a webhook; what is left out stays as it is',
+        answer: answers.WEBHOOK,
         body: { [JSON_TYPE]: CHANGES },
       },
       async ({ caller, names, body }) => {
@@ -108,15 +121,6 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
         return json(200, {});
       },
     ),
-    apiRoute(
-      'GET',
-      `${WEBHOOKS}/{name}/deliveries`,
-      { call: 'WebhookService/ListWebhookAttempts', summary: 'The last attempts, the newest first', query: LIMIT },
-      async ({ caller, names }, { limit = LIMITS.webhookAttempts }) => {
-        const attempts = await webhooks.attempts(caller, { ...named(names), limit });
-        return json(200, { deliveries: attempts.map(attemptToJson) });
-      },
-    ),
     ...actionRoutes(webhooks),
   ];
 }
@@ -124,21 +128,43 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
 function actionRoutes(webhooks: Service['webhooks']): Route[] {
   return [
     apiRoute(
+      'GET',
+      `${WEBHOOKS}/{name}/deliveries`,
+      {
+        call: 'WebhookService/ListWebhookAttempts',
+        summary: 'The last attempts, the newest first',
+        answer: answers.ATTEMPTS,
+        query: LIMIT,
+      },
+      async ({ caller, names }, { limit = LIMITS.webhookAttempts }) => {
+        const attempts = await webhooks.attempts(caller, { ...named(names), limit });
+        return json(200, { deliveries: attempts.map(attemptToJson) });
+      },
+    ),
+    apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/pause`,
-      { call: 'WebhookService/PauseWebhook', summary: 'Send nothing from now on' },
+      { call: 'WebhookService/PauseWebhook', summary: 'Send nothing from now on', answer: answers.WEBHOOK },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.pause(caller, named(names)))),
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/resume`,
-      { call: 'WebhookService/ResumeWebhook', summary: 'Go on with the event that it paused with' },
+      {
+        call: 'WebhookService/ResumeWebhook',
+        summary: 'Go on with the event that it paused with',
+        answer: answers.WEBHOOK,
+      },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.resume(caller, named(names)))),
     ),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/test`,
-      { call: 'WebhookService/TestWebhook', summary: 'Send an event that is none of the stream' },
+      {
+        call: 'WebhookService/TestWebhook',
+        summary: 'Send an event that is none of the stream',
+        answer: answers.ATTEMPT,
+      },
       async ({ caller, names }) => json(200, attemptToJson(await webhooks.test(caller, named(names)))),
     ),
     apiRoute(
@@ -147,6 +173,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
       {
         call: 'WebhookService/RotateWebhookSecret',
         summary: 'Sign with a new secret; the answer alone has it',
+        answer: answers.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: ROTATION },
       },
       async ({ caller, names, body }) => {
@@ -159,12 +186,12 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
 }
 
 function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unknown> {
-  const { name, url, format, timeoutMs, maxRedirects, onUndeliverable, pausedFor } = info;
+  const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
   const { lag, acknowledged, redelivered, parked, skipped } = info;
   return {
     ...{ name, url, pausedFor, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
-    ...{ onUndeliverable, maxRedirects, lag, acknowledged, redelivered, parked, skipped },
+    ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
   };
 }
 

@@ -31,7 +31,7 @@ export class AuditLog {
   }
 
   readonly answered: OnAnswered = (method, { caller, peer }, code, request) => {
-    const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
+    const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || code === 'TOO_MANY_REQUESTS';
     if (!isRefusal && !ADMINISTRATIVE.test(method)) return;
     const { principal } = caller;
     const subject = subjectOf(request);
@@ -43,7 +43,7 @@ export class AuditLog {
         : 'administration';
     this.status?.tell(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });
     // Anybody can make as many failing calls as they like.
-    if (code !== 'OK' && !this.isNews(`${peer.slice(0, peer.lastIndexOf(':'))} ${principal} ${method} ${code}`)) return;
+    if (code !== 'OK' && !this.isNews(`${peer.replace(/:\d+$/, '')} ${principal} ${method} ${code}`)) return;
     if (isRefusal) this.logger.warn(fields, 'a call was refused');
     else this.logger.info(fields, 'an administrative call');
   };

@@ -1,10 +1,17 @@
-import { AssertionFailure, type Caller, type FlotillaError, LIMITS } from '../base/index.js';
+import { AssertionFailure, type Caller, FlotillaError, LIMITS, NOBODY } from '../base/index.js';
 import { addClientServices, askNodeOver, BatchThread } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
 import { Allowance, type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
 import { type Credentials, RpcServer, UNPROTECTED } from '../rpc/server.js';
-import { authorize, type ClusterView, RateLimits, Service, takeInMember } from '../service/index.js';
+import {
+  authorize,
+  type ClusterView,
+  RateLimits,
+  Service,
+  type ServiceObserver,
+  takeInMember,
+} from '../service/index.js';
 import type { Stream } from '../stream/index.js';
 import { proto } from '../wire/index.js';
 import { AuditLog } from './audit-log.js';
@@ -46,6 +53,7 @@ export class Doors {
   ) {
     const limits = { eventDataBytes: config.eventDataBytes };
     const logger = logging.logger('api');
+    const auditLog = new AuditLog(logger, status);
     this.config = config;
     this.service = new Service({
       streams: {
@@ -62,7 +70,7 @@ export class Doors {
       newAllowance: (amount) => new Allowance(amount),
       tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
       relay: { open: (to, call, options) => node.requireMember().links.relay(to, call, options) },
-      onSubscribed: status && ((caller, to) => status.subscribed(caller, to)),
+      observer: observerOf(auditLog, status),
     });
     const protection = security && {
       ...security,
@@ -71,7 +79,6 @@ export class Doors {
     const { metered } = new RateLimits({ limits: config.rateLimits, metrics });
     const httpCallerOf = (authorization: string | undefined): Caller =>
       metered((protection ?? UNPROTECTED).authenticate({ authorization, hasClusterKey: false }));
-    const auditLog = new AuditLog(logger, status);
     const onConnected = status && ((caller: Caller) => status.connected(caller));
     const onDefect = (error: unknown): void => {
       if (error instanceof AssertionFailure) node.fail(error);
@@ -93,9 +100,7 @@ export class Doors {
       readiness: () => node.readiness(),
       exposition: () => metrics.exposition(),
       certificates: security?.certificates,
-      requireMonitor: (authorization) => {
-        if (!config.metricsPublic) authorize(httpCallerOf(authorization), 'monitor');
-      },
+      requireMonitor: config.metricsPublic ? undefined : monitorGuard(httpCallerOf, auditLog),
       api: {
         service: this.service,
         authenticate: httpCallerOf,
@@ -142,6 +147,28 @@ export class Doors {
     await this.batches.close();
     await this.http.close();
   }
+}
+
+function observerOf(auditLog: AuditLog, status: StatusLog | undefined): ServiceObserver {
+  return {
+    onSubscribed: status && ((caller, to) => status.subscribed(caller, to)),
+    onBatchFailed: (caller, { code }) =>
+      auditLog.answered('/flotilla.v1.EventService/Produce', { caller, peer: caller.address ?? '' }, code),
+  };
+}
+
+function monitorGuard(callerOf: (authorization: string | undefined) => Caller, auditLog: AuditLog) {
+  return (authorization: string | undefined, peer?: string): void => {
+    let caller = NOBODY;
+    try {
+      caller = callerOf(authorization);
+      authorize(caller, 'monitor');
+    } catch (error) {
+      if (error instanceof FlotillaError && peer !== undefined)
+        auditLog.answered('/metrics', { caller, peer }, error.code);
+      throw error;
+    }
+  };
 }
 
 function addPeerService(server: RpcServer, node: Inside, { relayedCalls }: Service): void {

@@ -1,10 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import type { Server as NetServer, Socket } from 'node:net';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
@@ -12,6 +11,7 @@ import { assert, type Caller, type FlotillaError, invalidArgument, messageOf, pr
 import { filesOfDescriptorSet, requestSchemas } from '../wire/index.js';
 import { http2ServersOf, raiseStreamWindows, SERVER_OPTIONS } from './connections.js';
 import { Inbound } from './inbound.js';
+import { packageFile } from './package-file.js';
 import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
 import {
   type Credentials,
@@ -31,6 +31,7 @@ import {
 } from './service.js';
 
 export { ResponseSender, UnsentResponses } from './flow-control.js';
+export { packageFile } from './package-file.js';
 export { ServerCertificates } from './server-certificates.js';
 export { limitHandshakes, whenExpired } from './server-security.js';
 export { type Credentials, type OnAnswered, type OnConnected, type ServerSecurity, UNPROTECTED };
@@ -70,7 +71,7 @@ export class RpcServer {
     this.server = new Server(SERVER_OPTIONS);
     raiseStreamWindows(this.server);
     this.health.addToServer(this.server);
-    const descriptorSet = readDescriptorSet();
+    const descriptorSet = readFileSync(packageFile(DESCRIPTOR_SET));
     this.schemas = requestSchemas(descriptorSet);
     addReflection(this.server, descriptorSet);
     for (const [path, requestStream] of STANDARD_METHODS)
@@ -169,15 +170,6 @@ function addReflection(server: Server, descriptorSet: Uint8Array): void {
   // The service looks at nothing but the files; the rest makes it a definition as its types want one.
   const contract = { format: 'Protocol Buffer 3 EnumDescriptorProto', type: {}, fileDescriptorProtos } as const;
   new ReflectionService({ flotilla: contract }).addToServer(server);
-}
-
-/** The file is in the package's root: two folders up when run from source, three when built. */
-function readDescriptorSet(): Uint8Array {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
-    const candidate = join(folder, DESCRIPTOR_SET);
-    if (existsSync(candidate)) return readFileSync(candidate);
-    assert(folder !== dirname(folder), `the package lacks ${DESCRIPTOR_SET}; install it again`);
-  }
 }
 
 /** Listening sockets on every address of a host name, and the connections that came in by them. */

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import {
-  ACTIONS,
+  ACTIONS_AND_ROLES,
+  actionsIn,
   type Caller,
   checkRange,
   FlotillaError,
@@ -275,14 +276,15 @@ export function checkPermissions(permissions: readonly UncheckedPermission[]): P
     throw invalidArgument(`permissions: there are ${length}; give 1 to ${LIMITS.permissions}`);
   return permissions.map(({ actions, streams, namespaces }, at) => {
     const field = `permissions[${at}]`;
-    const unknown = actions.find((action) => !ACTIONS.some((each) => each === action));
+    const unknown = actions.find((action) => !ACTIONS_AND_ROLES.some((each) => each === action));
     if (unknown !== undefined)
-      throw invalidArgument(`${field}.actions: ${JSON.stringify(unknown)} is none of ${ACTIONS.join(', ')}`);
-    if (actions.length === 0) throw invalidArgument(`${field}.actions: name at least one of ${ACTIONS.join(', ')}`);
+      throw invalidArgument(`${field}.actions: ${JSON.stringify(unknown)} is none of ${ACTIONS_AND_ROLES.join(', ')}`);
+    if (actions.length === 0)
+      throw invalidArgument(`${field}.actions: name at least one of ${ACTIONS_AND_ROLES.join(', ')}`);
     if (streams.length > LIMITS.permissionTerms || namespaces.length > LIMITS.permissionTerms)
       throw invalidArgument(`${field}: it names more than ${LIMITS.permissionTerms} streams or namespaces`);
     for (const [position, name] of streams.entries()) checkStreamName(name, `${field}.streams[${position}]`);
     for (const [position, glob] of namespaces.entries()) compileGlob(glob, `${field}.namespaces[${position}]`);
-    return { actions: ACTIONS.filter((action) => actions.includes(action)), streams, namespaces };
+    return { actions: actionsIn(actions), streams, namespaces };
   });
 }

@@ -18,7 +18,7 @@ import type { LeaderCall } from './leader-calls.js';
 import { NonDurableEvents } from './non-durable.js';
 import { PRODUCE, relayedProducer } from './passed-on-sessions.js';
 import type { ProducerStream } from './produce-messages.js';
-import { ProduceSession, proposed } from './produce-session.js';
+import { type OnBatchFailed, ProduceSession, proposed } from './produce-session.js';
 import { countEvents } from './rate-limits.js';
 import { eventAt, lastCounterAt, noSuchEvent } from './read-position.js';
 import {
@@ -44,6 +44,7 @@ export interface EventUseCasesOptions {
   readonly intake: Intake;
   readonly calls: Calls;
   readonly onSubscribed?: OnSubscribed | undefined;
+  readonly onBatchFailed?: OnBatchFailed | undefined;
 }
 
 /** Between nodes. */

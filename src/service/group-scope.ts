@@ -16,6 +16,13 @@ export function requireVisible(stream: Stream, name: string, scope: Scope | unde
   if (!isVisible(groupOf(stream, name), scope)) throw unknownGroup(name);
 }
 
+/** The same. Webhooks are for callers that may manage all of the stream, and so are their groups. */
+export function requireManageable(stream: Stream, name: string, scope: Scope | undefined): void {
+  requireVisible(stream, name, scope);
+  if (scope !== undefined && groupOf(stream, name).webhook !== undefined)
+    throw new FlotillaError('PERMISSION_DENIED', `"${name}" is a webhook: that takes manage with all namespaces`);
+}
+
 /** The filter of a group that the caller makes: "everything" is all that it may see. Throws PERMISSION_DENIED. */
 export function filterWithin(filter: FilterTerms, scope: Scope | undefined): FilterTerms {
   if (scope === undefined) return filter;

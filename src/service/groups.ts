@@ -4,9 +4,9 @@ import type { Delivery, ParkedEvent, PullTerms, Settlement, Stream } from '../st
 import { authorize, namespacesFor, type Scope } from './authorize.js';
 import type { Calls } from './calls.js';
 import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
-import { changedSettings, groupOf, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
+import { changedSettings, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
-import { filterWithin, isVisible, requireVisible } from './group-scope.js';
+import { filterWithin, isVisible, requireManageable, requireVisible } from './group-scope.js';
 import type { Intake } from './intake.js';
 import type { LeaderCall, LeaderUseCase } from './leader-calls.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
@@ -43,6 +43,7 @@ export interface GroupUseCasesOptions {
   readonly onSubscribed?: OnSubscribed | undefined;
 }
 
+const MANAGING = { action: 'manage', isNarrowed: true } as const;
 const CONSUMING = { action: 'consume', isNarrowed: true } as const;
 const LOOKING = { action: 'read', isRead: true, isNarrowed: true } as const;
 
@@ -79,15 +80,17 @@ export class GroupUseCases {
     this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
     this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
     this.list = leader.define({ name: 'groups.list', ...LOOKING, run: onConfirmedLeader(list) });
-    this.change = leader.define({ name: 'groups.change', action: 'manage', run: onConfirmedLeader(change) });
-    this.reset = leader.define({ name: 'groups.reset', action: 'manage', run: onConfirmedLeader(reset) });
-    this.delete = leader.define({ name: 'groups.delete', action: 'manage', run: onConfirmedLeader(remove) });
+    this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
+    this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
+    this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
     this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
     this.settle = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
-    const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest) =>
-      await reading.admit(() => unpark(stream, request, isReplay, new Reader(reading, new AbortController().signal)));
-    this.replay = leader.define({ name: 'groups.replay', action: 'manage', run: unparking(true) });
-    this.drop = leader.define({ name: 'groups.drop', action: 'manage', run: unparking(false) });
+    const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest, scope?: Scope) =>
+      await reading.admit(() =>
+        unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), scope),
+      );
+    this.replay = leader.define({ name: 'groups.replay', ...MANAGING, run: unparking(true) });
+    this.drop = leader.define({ name: 'groups.drop', ...MANAGING, run: unparking(false) });
     this.parked = anywhere.listing('groups.parked', (...call) => this.parkedHere(...call));
     relayed.answerTo(JOIN, (caller, relay) => this.consume(caller, relayedMember(relay)));
   }
@@ -151,8 +154,10 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
   throw new FlotillaError('ALREADY_EXISTS', `group "${created.name}" is there with other settings`);
 }
 
-async function change(stream: Stream, { name, settings }: GroupChanges): Promise<GroupInfo> {
-  const wanted = changedSettings(requireOpenGroup(stream, name).settings, settings);
+async function change(stream: Stream, { name, settings }: GroupChanges, scope?: Scope): Promise<GroupInfo> {
+  requireManageable(stream, name, scope);
+  const filter = settings.filter && filterWithin(settings.filter, scope);
+  const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter });
   await stream.consumers.change({ action: 'set', name, settings: wanted });
   return infoOf(stream, name);
 }
@@ -167,14 +172,14 @@ function list(stream: Stream, _: unknown, scope?: Scope): GroupInfo[] {
   return visible.map(({ name }) => infoOf(stream, name));
 }
 
-async function reset(stream: Stream, { name, start }: GroupReset): Promise<GroupInfo> {
-  groupOf(stream, name);
+async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
+  requireManageable(stream, name, scope);
   await stream.consumers.change({ action: 'reset', name, position: await positionOf(stream, start) });
   return infoOf(stream, name);
 }
 
-async function remove(stream: Stream, { name }: GroupName): Promise<void> {
-  groupOf(stream, name);
+async function remove(stream: Stream, { name }: GroupName, scope?: Scope): Promise<void> {
+  requireManageable(stream, name, scope);
   await stream.consumers.change({ action: 'delete', name });
 }
 

@@ -34,7 +34,7 @@ export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } 
 export type { Allowance, NewAllowance } from './reading.js';
 export type { Relay } from './relayed-calls.js';
 export type { CopyPart, RestoreUseCases } from './restore.js';
-export { Service, type ServiceOptions } from './service.js';
+export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
 export type { StatusEvent } from './status-events.js';
 export type {
   NamespaceSummary,

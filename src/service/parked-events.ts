@@ -4,7 +4,7 @@ import { type ConsumerGroup, type CounterRange, joined, type Unparking, without 
 import { type ParkedEvent, parkedEventOf, type Stream } from '../stream/index.js';
 import type { Scope } from './authorize.js';
 import { groupOf } from './group-info.js';
-import { requireVisible } from './group-scope.js';
+import { requireManageable, requireVisible } from './group-scope.js';
 import { committedEnd } from './read-position.js';
 import { countOf } from './read-request.js';
 import type { Reader } from './reading.js';
@@ -42,9 +42,7 @@ export async function* listParked(
   reader: Reader,
   scope: Scope | undefined,
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-  const isAsked = selectionOf(request);
-  // A group may have parked events while it had a wider filter.
-  const selects = (namespace: string): boolean => isAsked(namespace) && (scope?.matches(namespace) ?? true);
+  const selects = selectionOf(request, scope);
   const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
   let left = countOf(request.limit, 'limit');
   const group = await findGroup(stream, request.group);
@@ -60,11 +58,12 @@ export async function* listParked(
 /** Takes parked events off, on the leader: they come to their group again, or are dropped. Resolves with how many. */
 export async function unpark(
   stream: Stream,
-  request: UnparkRequest,
-  isReplay: boolean,
+  { isReplay, ...request }: UnparkRequest & { readonly isReplay: boolean },
   reader: Reader,
+  scope: Scope | undefined,
 ): Promise<number> {
-  const selects = selectionOf(request);
+  if (scope !== undefined) requireManageable(stream, request.group, scope);
+  const selects = selectionOf(request, scope);
   const limit = countOf(request.limit, 'limit');
   let count = 0;
   await stream.consumers.unpark(request.group, async (group) => {
@@ -135,8 +134,9 @@ async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
   return groupOf(stream, name);
 }
 
-function selectionOf({ globs = [] }: ParkedSelection): (namespace: string) => boolean {
-  return globs.length === 0 ? () => true : compileNamespaces({ globs }).matches;
+function selectionOf({ globs = [] }: ParkedSelection, scope: Scope | undefined): (namespace: string) => boolean {
+  const asked = globs.length === 0 ? undefined : compileNamespaces({ globs });
+  return (namespace) => (asked?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
 }
 
 /** As many at once as one message may well have. */

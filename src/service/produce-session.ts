@@ -17,7 +17,11 @@ export interface ProduceSessionOptions {
   readonly caller: Caller;
   readonly call: ProducerStream;
   readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
+  readonly onBatchFailed?: OnBatchFailed | undefined;
 }
+
+/** A producer's call goes on after a batch was refused. */
+export type OnBatchFailed = (caller: Caller, failure: FlotillaError) => void;
 
 /** Appends a batch here. One that another node has passed on bears that one's id, and goes no further. */
 export function proposed({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
@@ -231,6 +235,8 @@ export class ProduceSession {
 
   /** A producer that is gone needs no answer: its stream has ended by itself. */
   private async send(answer: ProduceAnswer): Promise<void> {
+    const { caller, onBatchFailed } = this.options;
+    if (answer.kind === 'failure' && caller.via === undefined) onBatchFailed?.(caller, answer.failure);
     if (this.ending.signal.aborted) return;
     try {
       await this.options.call.answer(answer);

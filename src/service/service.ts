@@ -12,6 +12,7 @@ import { EventUseCases } from './events.js';
 import { GroupUseCases } from './groups.js';
 import { Intake } from './intake.js';
 import { LogIn } from './log-in.js';
+import type { OnBatchFailed } from './produce-session.js';
 import { type NewAllowance, Reading } from './reading.js';
 import type { Relay, RelayedCalls } from './relayed-calls.js';
 import { RestoreUseCases } from './restore.js';
@@ -34,7 +35,13 @@ export interface ServiceOptions {
   readonly newAllowance: NewAllowance;
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
+  readonly observer?: ServiceObserver;
+}
+
+/** Hears what happens within calls that last: a door sees only how they end. */
+export interface ServiceObserver {
   readonly onSubscribed?: OnSubscribed | undefined;
+  readonly onBatchFailed?: OnBatchFailed | undefined;
 }
 
 /**
@@ -61,15 +68,15 @@ export class Service {
   readonly intake: Intake;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, askNode, onSubscribed } = options;
+    const { streams, limits, metrics, storage, view, askNode, observer } = options;
     const reading = new Reading(options.newAllowance);
     this.intake = new Intake({ limits, metrics });
     const calls = callsOver(options.relay, streams);
     this.relayedCalls = calls.relayed;
-    this.events = new EventUseCases({ streams, metrics, reading, calls, intake: this.intake, onSubscribed });
+    this.events = new EventUseCases({ streams, metrics, reading, calls, intake: this.intake, ...observer });
     const catalogue = new Catalogue(streams, calls.leader, view);
     this.streams = new StreamUseCases({ streams, reading, calls, catalogue });
-    this.groups = new GroupUseCases({ streams, reading, calls, intake: this.intake, onSubscribed });
+    this.groups = new GroupUseCases({ streams, reading, calls, intake: this.intake, ...observer });
     this.channels = new ChannelUseCases(streams, calls);
     this.webhooks = new WebhookUseCases(calls);
     this.traces = new TraceUseCases(streams, reading, calls);

@@ -31,7 +31,7 @@ import { countOf } from './read-request.js';
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
 
 /** And of the webhook itself. */
-type Target = Pick<Webhook, 'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'onUndeliverable'>;
+type Target = Pick<Webhook, 'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'maxPerMinute' | 'onUndeliverable'>;
 
 /** As a caller gives them; what is absent has its default, or stays as it is. */
 export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Target[Name] | undefined };
@@ -116,6 +116,7 @@ const DEFAULTS: Target = {
   format: 'json',
   timeoutMs: 10_000,
   maxRedirects: 0,
+  maxPerMinute: 0,
   onUndeliverable: 'park',
 };
 
@@ -229,12 +230,14 @@ function choicesOf({ filter, order, maxDeliveries, backoffMs, backoffMaxMs }: We
 function targetOf(before: Target, settings: WebhookSettings): Target {
   const { url = before.url, format = before.format, timeoutMs = before.timeoutMs } = settings;
   const { maxRedirects = before.maxRedirects, onUndeliverable = before.onUndeliverable } = settings;
+  const { maxPerMinute = before.maxPerMinute } = settings;
   checkUrl(url);
   checkOneOf('format', format, WEBHOOK_FORMATS);
   checkOneOf('on_undeliverable', onUndeliverable, UNDELIVERABLE);
   checkRange('timeout_ms', timeoutMs, 1, LIMITS.webhookTimeoutMsMax);
   checkRange('max_redirects', maxRedirects, 0, LIMITS.webhookRedirects);
-  return { url, format, timeoutMs, maxRedirects, onUndeliverable };
+  checkRange('max_per_minute', maxPerMinute, 0, LIMITS.webhookPerMinuteMax);
+  return { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable };
 }
 
 function checkUrl(text: string): void {

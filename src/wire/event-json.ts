@@ -108,7 +108,8 @@ function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
   const isDurable = record.get('durable') ?? true;
   if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: it must be true or false`);
   record.delete('durable');
-  return { event: newEventOf(record, field), isDurable };
+  // The stream decides what becomes of an event without a namespace: it may keep dead letters.
+  return { event: newEventOf(record, field, ''), isDurable };
 }
 
 /** Like {@link newEventFromJson}, with the id that the event had; undefined where the line tells of none. */

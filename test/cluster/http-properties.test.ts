@@ -1,8 +1,11 @@
 /** Thousands of requests that the OpenAPI document allows or nearly allows: each is answered as it says. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import fc from 'fast-check';
 import { ERRORS, isErrorCode } from '../../src/base/index.js';
+import { NOTHING, PROBLEM } from '../../src/http/answer-schemas.js';
+import type { Problem } from '../../src/http/problem.js';
 import type { Operation } from '../../src/http/route.js';
 import type { Schema } from '../../src/http/schema.js';
 import { withReadyCluster } from '../support/cluster.js';
@@ -40,6 +43,7 @@ function textOf(name: string): fc.Arbitrary<string> {
 
 /** Values that the schema allows. */
 function allowed(schema: Schema, name: string): fc.Arbitrary<unknown> {
+  if (schema.anyOf !== undefined) return fc.oneof(...schema.anyOf.map((each) => allowed(each, name)));
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
   const [type = 'object', ...others] = [schema.type ?? []].flat();
   if (others.length > 0) return fc.oneof(...[type, ...others].map((each) => allowed({ ...schema, type: each }, name)));
@@ -80,12 +84,8 @@ interface HttpRequest {
 }
 
 function bodyOf(type: string, schema: Schema): fc.Arbitrary<string> {
-  const isList = type.includes('batch') || type.endsWith('ndjson');
-  const values = isList ? fc.array(nearly(schema, ''), { maxLength: 4 }) : nearly(schema, '').map((value) => [value]);
-  const whole = values.map((all) => {
-    const texts = all.map((value) => JSON.stringify(value));
-    return type.endsWith('ndjson') ? texts.join('\n') : isList ? `[${texts.join()}]` : (texts[0] ?? '');
-  });
+  const lengths = type.endsWith('ndjson') ? { maxLength: 4 } : { minLength: 1, maxLength: 1 };
+  const whole = fc.array(nearly(schema, ''), lengths).map((all) => all.map((each) => JSON.stringify(each)).join('\n'));
   return fc.oneof(
     { arbitrary: whole, weight: 15 },
     whole.map((text) => text.slice(0, text.length / 2)),
@@ -98,7 +98,7 @@ const headerText = (value: unknown): string =>
   (typeof value === 'string' ? value : JSON.stringify(value)).replace(/[^ -~]/g, '?');
 
 function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobody>[number]): fc.Arbitrary<HttpRequest> {
-  const { query = {}, headers = {}, body, answers = [] } = operation;
+  const { query = {}, headers = {}, body, otherAnswers = {} } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => name);
   const optional = (schemas: Readonly<Record<string, Schema>>): fc.Arbitrary<Partial<Record<string, unknown>>> =>
     fc.record(Object.fromEntries(Object.entries(schemas).map(([name, each]) => [name, nearly(each, name)])), {
@@ -115,7 +115,7 @@ function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobod
       names: fc.tuple(...names.map(textOf)),
       query: optional(query),
       headers: optional(headers),
-      accept: fc.constantFrom('*/*', ...answers),
+      accept: fc.constantFrom('*/*', ...Object.keys(otherAnswers)),
       content,
     })
     .map((drawn) => {
@@ -125,8 +125,10 @@ function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobod
           .map((each) => [name, typeof each === 'string' ? each : JSON.stringify(each)] as [string, string]),
       );
       const own = Object.entries(drawn.headers).map(([name, value]) => [name, headerText(value)]);
+      // fetch would take a name of dots for a step in the path, and ask another route.
       const place = names.reduce(
-        (rest, name, at) => rest.replace(`{${name}}`, encodeURIComponent(drawn.names[at] ?? '')),
+        (rest, name, at) =>
+          rest.replace(`{${name}}`, encodeURIComponent(drawn.names[at] ?? '').replace(/^\.+$/, '$&x')),
         path,
       );
       return {
@@ -143,36 +145,85 @@ function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobod
     });
 }
 
-/** Throws where the answer is none that the document tells of. Resolves with its status. */
-async function ask(address: string, { operation, method, path, headers, body }: HttpRequest): Promise<number> {
-  const signal = AbortSignal.timeout(20_000);
-  const answer = await fetch(`http://${address}${path}`, {
-    method,
-    headers,
-    signal,
-    ...(body !== undefined && { body }),
-  });
-  const [type = ''] = (answer.headers.get('content-type') ?? '').split(';');
-  if (answer.ok) {
-    assert.ok((operation.answers ?? ['application/json']).includes(type), `it answers with ${type}`);
-    if (type === STREAM_TYPE) await answer.body?.cancel();
-    else {
-      const text = await answer.text();
-      for (const part of type.endsWith('ndjson') ? text.split('\n').filter((line) => line.trim() !== '') : [text])
-        JSON.parse(part);
-    }
-    return answer.status;
-  }
-  assert.equal(type, 'application/problem+json');
-  const { status, code, detail } = (await answer.json()) as Record<string, unknown>;
-  assert.equal(status, answer.status);
-  assert.ok(typeof detail === 'string' && detail !== '');
-  // What has no place here has no code either.
-  if (code === undefined) assert.ok(answer.status === 404 || answer.status === 405, detail);
-  else assert.ok(typeof code === 'string' && isErrorCode(code) && ERRORS[code].http === status, `${code}: ${detail}`);
-  assert.notEqual(code, 'INTERNAL', detail);
-  return answer.status;
+const ajv = new Ajv2020({ allowUnionTypes: true });
+const validators = new Map<Schema, ValidateFunction>();
+
+/** The document lets answers gain keys later; today it has to name all of them. */
+function requireDocumented(schema: Schema, text: string): void {
+  const closed = (_: string, part: Schema): unknown =>
+    part.properties ? { additionalProperties: false, ...part } : part;
+  const validate = validators.get(schema) ?? ajv.compile(JSON.parse(JSON.stringify(schema), closed));
+  validators.set(schema, validate);
+  assert.ok(validate(JSON.parse(text)), `${JSON.stringify(validate.errors)}: ${text.slice(0, 1000)}`);
 }
+
+/** Throws where the answer is none that the document tells of. */
+async function ask(
+  address: string,
+  { operation, method, path, headers, body }: HttpRequest,
+): Promise<{ readonly status: number; readonly text: string }> {
+  const signal = AbortSignal.timeout(20_000);
+  const answer = await fetch(`http://${address}${path}`, { method, headers, signal, body: body ?? null });
+  const { status } = answer;
+  const [type = ''] = (answer.headers.get('content-type') ?? '').split(';');
+  const schemas: Record<string, Schema> = answer.ok
+    ? { 'application/json': operation.answer ?? NOTHING, ...operation.otherAnswers }
+    : { 'application/problem+json': PROBLEM };
+  const schema = schemas[type] ?? assert.fail(`it answers with ${type}`);
+  if (type === STREAM_TYPE) {
+    await answer.body?.cancel();
+    return { status, text: '' };
+  }
+  const text = await answer.text();
+  for (const part of type.endsWith('ndjson') ? text.split('\n').filter(Boolean) : [text])
+    requireDocumented(schema, part);
+  if (!answer.ok) {
+    const { code, ...problem }: Problem = JSON.parse(text);
+    assert.ok(isErrorCode(code) && code !== 'INTERNAL' && [ERRORS[code].http, 405].includes(status), text);
+    assert.ok(problem.status === status && problem.detail !== '', text);
+  }
+  return { status, text };
+}
+
+test(
+  'each operation that succeeds answers as the document says',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const routes = routesOfNobody();
+    const left = new Set(routes);
+    const call = async (route: (typeof routes)[number], sent?: object): Promise<string> => {
+      const path = route.path
+        .replace('{id}', '1.1')
+        .replace(/webhooks\/\{name\}/, 'webhooks/hook')
+        .replace(/\{\w+\}/g, 'one');
+      const body = route.operation.body && JSON.stringify(sent ?? {});
+      const request = { ...route, path, body, headers: { 'content-type': 'application/json' } };
+      const { status, text } = await ask(`127.0.0.1:${cluster.node(1).port + 1000}`, request);
+      assert.ok(status < 300, `${route.method} ${path}: ${text}`);
+      left.delete(route);
+      return text;
+    };
+    const named = (name: string) =>
+      routes.find(({ operation }) => operation.id === name || operation.call.endsWith(`/${name}`)) ?? assert.fail(name);
+    const [account, password] = [{ name: 'one', permissions: [{ actions: ['consumer'] }] }, 'a long password'];
+    await call(named('CreateStream'), { name: 'one', deadLetters: true });
+    assert.match(await call(named('Append'), [{ namespace: '/a' }, { data: 'no namespace' }]), /"deadLetters":\[1\]/);
+    await call(named('Append'), { namespace: '/a', parentId: '1.1', type: 'caused' });
+    for (const name of ['CreateChannel', 'CreateGroup']) await call(named(name), { name: 'one' });
+    await call(named('CreateWebhook'), { name: 'hook', settings: { url: 'http://127.0.0.1:1/' } });
+    await call(named('CreateApiKey'), account);
+    await call(named('CreateUser'), { ...account, password });
+    await call(named('SetPassword'), { password });
+    await call(named('ChangePassword'), { user: 'one', password, newPassword: `${password}!` });
+    await call(named('SetStream'), { maxEvents: 100 });
+    const [{ deliveryId }] = JSON.parse(await call(named('pull'), { waitMs: 10_000 })).deliveries;
+    await call(named('acknowledge'), { park: [{ deliveryId, reason: 'a test' }] });
+    // Tokens need a cluster key: tokens.test.ts.
+    left.delete(named('CreateToken'));
+    for (const route of left) if (route.method === 'GET') await call(route);
+    for (const route of left) if (route.method !== 'DELETE') await call(route);
+    for (const route of [...left].reverse()) await call(route);
+  }),
+);
 
 test(
   'every answer over HTTP is one that the document tells of, and none is a failure of the node',
@@ -187,7 +238,7 @@ test(
     const inTurn = async (): Promise<void> => {
       for (const request of next) {
         const { operation: _, ...shown } = request;
-        const status = await ask(`127.0.0.1:${node.port + 1000}`, request).catch((cause: unknown) => {
+        const { status } = await ask(`127.0.0.1:${node.port + 1000}`, request).catch((cause: unknown) => {
           throw new Error(`${JSON.stringify(shown).slice(0, 2000)}: ${String(cause)}`, { cause });
         });
         statuses.set(status, (statuses.get(status) ?? 0) + 1);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ACTIONS, type Action, type Permission } from '../../src/base/index.js';
-import type { TokenOptions } from '../../src/client/index.js';
+import { ACTIONS, ACTIONS_AND_ROLES, type Action } from '../../src/base/index.js';
+import type { Grant, TokenOptions } from '../../src/client/index.js';
 import { channelSecurity } from '../../src/rpc/index.js';
 import { ClusterKey, TokenKeys } from '../../src/security/index.js';
 import { requestSchemas } from '../../src/wire/index.js';
@@ -93,9 +93,14 @@ const NARROWED = new Set([
   'EventService/Read',
   'GroupService/Consume',
   'GroupService/CreateGroup',
+  'GroupService/DeleteGroup',
+  'GroupService/DropParked',
   'GroupService/GetGroup',
   'GroupService/ListGroups',
   'GroupService/ListParked',
+  'GroupService/ReplayParked',
+  'GroupService/ResetGroup',
+  'GroupService/SetGroup',
   'NamespaceService/ListNamespaces',
   'TraceService/Trace',
 ]);
@@ -145,7 +150,7 @@ test('every call lets in who may make it, and nobody else', async (context) => {
     await checkHttp(apiKey, refusals);
     return refusals;
   };
-  const keyWith = async (name: string, permission: Partial<Permission>): Promise<string> => {
+  const keyWith = async (name: string, permission: Partial<Grant>): Promise<string> => {
     const whole = { actions: ACTIONS, streams: [], namespaces: [], ...permission };
     return (await access.createKey(name, [whole])).secret;
   };
@@ -190,9 +195,14 @@ test('every call lets in who may make it, and nobody else', async (context) => {
   );
 
   const everything = await keyWith('everything', {});
-  for (const action of ACTIONS)
+  const roles: Record<string, readonly string[]> = {
+    admin: ACTIONS,
+    producer: ['append'],
+    consumer: ['read', 'consume'],
+  };
+  for (const action of ACTIONS_AND_ROLES)
     await context.test(`with ${action}, by an API key and by a token`, async () => {
-      const denied = deniedWhere((needed) => needed !== 'any' && needed !== action);
+      const denied = deniedWhere((needed) => needed !== 'any' && !(roles[action] ?? [action]).includes(needed));
       assert.deepEqual(await refusalsTo(await keyWith(action, { actions: [action] })), denied);
       const narrowed = [{ actions: [action], streams: [], namespaces: [] }];
       assert.deepEqual(await refusalsTo(await tokenOf(everything, { permissions: narrowed })), denied);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster } from '../support/cluster.js';
+import { getOverTls } from '../support/secure-cluster.js';
 import { until } from '../support/until.js';
 
 test('what callers and nodes do is told in the status log, and nothing that is secret', async (context) => {
@@ -18,6 +19,13 @@ test('what callers and nodes do is told in the status log, and nothing that is s
   await assert.rejects(admin.access.createToken({ user: 'ann', password: 'a wrong password' }));
   const part = cluster.client({ ca, apiKey });
   await assert.rejects(part.produce({ namespace: '/a' }), { code: 'PERMISSION_DENIED' });
+  const { secret } = await admin.access.createKey('shop', [{ actions: ['producer'], namespaces: ['/orders/**'] }]);
+  await assert.rejects(cluster.client({ ca, apiKey: secret }).produce({ namespace: '/a' }), {
+    code: 'PERMISSION_DENIED',
+  });
+  await getOverTls(`https://127.0.0.1:${cluster.node(1).port + 1000}/metrics`, [ca], {
+    authorization: `Bearer ${secret}`,
+  });
   const events = part.readBatches({ tail: true });
   const first = events.next();
   await admin.produce({ namespace: '/a' });
@@ -35,6 +43,8 @@ test('what callers and nodes do is told in the status log, and nothing that is s
     /^\/\$status\/logins CreateToken .*"user":"ann","code":"OK"/m,
     /^\/\$status\/refusals CreateToken .*"user":"ann","code":"UNAUTHENTICATED"/m,
     /^\/\$status\/refusals \w+ .*"principal":"API key part".*"code":"PERMISSION_DENIED"/m,
+    /^\/\$status\/refusals Produce .*"principal":"API key shop","address":"127.*"code":"PERMISSION_DENIED"/m,
+    /^\/\$status\/refusals metrics .*"principal":"API key shop".*"code":"PERMISSION_DENIED"/m,
     /^\/\$status\/subscriptions begun .*"principal":"API key part","address":"127[^}]*"stream":"default"/m,
     /^\/\$status\/subscriptions ended .*"principal":"API key part"/m,
     /^\/\$status\/leadership elected .*"stream":"default"/m,
@@ -55,7 +65,7 @@ test('what callers and nodes do is told in the status log, and nothing that is s
     for (const pattern of expected) assert.match(told.join('\n'), pattern);
   });
   const text = told.join('\n');
-  for (const secret of [password, 'a wrong password', token, apiKey]) assert.ok(!text.includes(secret));
+  for (const each of [password, 'a wrong password', token, apiKey, secret]) assert.ok(!text.includes(each));
   assert.doesNotMatch(text, /"principal":"actor/, 'what the log itself does is not told');
   await assert.rejects(log.produce({ namespace: '/$status/logins' }), { code: 'INVALID_ARGUMENT' });
 });

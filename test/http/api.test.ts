@@ -14,6 +14,7 @@ import {
 } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
 import type { Api } from '../../src/http/index.js';
+import type { Schema } from '../../src/http/schema.js';
 import type { EventUseCases, NewBatch, ReadPart, Receipt } from '../../src/service/index.js';
 import { HttpApis } from '../support/http-api.js';
 import { leastOf, pathLike } from '../support/http-operations.js';
@@ -54,11 +55,7 @@ const reading =
 
 const STARTED: ReadPart = { kind: 'started', incarnation: 'i', endId: id, confirmed: true };
 
-const schemaOf = v.object({
-  type: v.optional(v.unknown()),
-  required: v.optional(v.array(v.string())),
-  properties: v.optional(v.record(v.string(), v.object({ type: v.optional(v.unknown()) }))),
-});
+const schemaOf = v.custom<Schema>((schema) => typeof schema === 'object');
 const operationOf = v.object({
   operationId: v.string(),
   requestBody: v.optional(v.object({ content: v.record(v.string(), v.object({ schema: schemaOf })) })),
@@ -187,7 +184,7 @@ describe('HTTP API', () => {
     const url = await serve({ append: async () => RECEIPT, readInto: reading([], contradiction) });
     const refusals: readonly (readonly [string, Promise<Response>, RegExp])[] = [
       ['a form', post(url, 'a=b', { 'content-type': 'application/x-www-form-urlencoded' }), /content-type/],
-      ['no JSON', post(url, '[{},nothing]'), /events\[0\].namespace/],
+      ['no JSON', post(url, '[{},nothing]'), /events\[1\]: not JSON/],
       ['an unknown key', post(url, '[{"namespace":"/a"},{"nmespace":"/a"}]'), /events\[1\].*nmespace/],
       ['a condition', post(url, '{}', { 'append-condition': '{"glob":["/a"]}' }), /append-condition\[0\].globs/],
       ['a parameter', fetch(`${url}?limt=1`), /limt.*limit/],
@@ -207,7 +204,7 @@ describe('HTTP API', () => {
   it('a batch has bounds, and a body that was refused holds no memory', async () => {
     const url = await serve({ append: async () => RECEIPT });
     const large = JSON.stringify(Array.from({ length: 3 }, () => ({ namespace: '/a', data: 'x'.repeat(2 ** 20) })));
-    const refused = `${large.slice(0, -1)},{}]`;
+    const refused = `${large.slice(0, -1)},{"namespace":1}]`;
     // More in all than the bodies of all requests may hold.
     for (let sent = 0; sent < 1.2 * LIMITS.httpBodiesBytes; sent += refused.length)
       assert.equal((await post(url, refused)).status, 400);

@@ -20,3 +20,8 @@ it('the page to try the API has all that it names from this server, and may get 
   assert.match((await script?.text()) ?? '', /["'`]rapi-doc["'`]/);
   assert.equal(document?.status, 200);
 });
+
+it('the page about the protocol over gRPC stands beside it', async () => {
+  const page = await fetch(`http://${await apis.serve({})}/v1/protocol`);
+  assert.match(await page.text(), /EventService/);
+});

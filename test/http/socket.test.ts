@@ -142,7 +142,7 @@ describe('websocket', () => {
     assert.equal((await silent.ask({ op: 'authenticate', credential: 'x' }, 'error'))[0]?.['code'], 'UNAUTHENTICATED');
     await silent.ask({ op: 'authenticate', credential: 'k' }, 'authenticated');
     await silent.ask({ op: 'subscribe', id: 't' }, 'caught-up');
-    assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 2, 'refusals are told');
+    assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 3, 'refusals are told');
     for (const caller of [known, silent]) {
       const [second] = await caller.ask({ op: 'authenticate', credential: 'k' }, 'error');
       assert.match(String(second?.['detail']), /this websocket has one/);

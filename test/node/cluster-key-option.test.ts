@@ -45,9 +45,9 @@ test('a key that every user of the machine may read is told', async () => {
     const resolution = await resolveConfig(input);
     return 'config' in resolution ? resolution.config.warnings : resolution.problems;
   };
-  assert.deepEqual(await warningsWith(0o100640), []);
-  assert.deepEqual(await warningsWith(0o100644), [
-    'every user of this machine may read the cluster key in one.key: chmod 600 one.key',
+  assert.deepEqual(await warningsWith(0o100600), []);
+  assert.deepEqual(await warningsWith(0o100640), [
+    'other users of this machine may read the cluster key in one.key: chmod 600 one.key',
   ]);
 });
 

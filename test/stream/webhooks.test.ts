@@ -191,3 +191,16 @@ test('a target that is away for an hour, while the leader changes, gets all even
   // The attempt that was under way at the lost leader has no record.
   assert.deepEqual([state(2)?.parked, state(2)?.attempts?.length], [0, failures - 1 + 5]);
 });
+
+test('a rate limit spaces requests evenly, and a change does not wait for those that it holds back', async () => {
+  const { target, cluster, answer } = await withWebhook({ order: 'none' }, { maxPerMinute: 20 });
+  await answer(200);
+  await cluster.advance(2500);
+  assert.deepEqual(target.events, [1]);
+  await cluster.advance(500);
+  assert.deepEqual(target.events, [1, 2]);
+  await answer(200);
+  void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { maxPerMinute: 0 } });
+  await cluster.advance(LIMITS.webhookRetryMs + 100);
+  assert.deepEqual(target.events, [1, 2, 3, 4, 5]);
+});

@@ -30,6 +30,7 @@ export const WEBHOOK: Webhook = {
   secrets: [],
   timeoutMs: 10_000,
   maxRedirects: 0,
+  maxPerMinute: 0,
   onUndeliverable: 'park',
   pausedFor: '',
   incarnation: '',

@@ -1,5 +1,6 @@
 import { apiRoutes } from '../../src/http/api-routes.js';
 import type { Operation, Route } from '../../src/http/route.js';
+import type { Schema } from '../../src/http/schema.js';
 import { serviceOfNobody } from './untouchable.js';
 
 /** What can be asked of the API over HTTP, each with a path and the least that passes for a body. */
@@ -38,11 +39,11 @@ export function pathLike(path: string): string {
   return path.replace(/\{\w+\}/g, '1.1');
 }
 
-interface ObjectSchema {
-  readonly required?: readonly string[] | undefined;
-  readonly properties?: Readonly<Record<string, { readonly type?: unknown }>> | undefined;
-}
-
-export function leastOf({ required = [], properties = {} }: ObjectSchema): Record<string, unknown> {
-  return Object.fromEntries(required.map((key) => [key, properties[key]?.type === 'array' ? [] : '/a/b']));
+export function leastOf({ required = [], properties = {}, anyOf: [first] = [] }: Schema): Record<string, unknown> {
+  if (first !== undefined) return leastOf(first);
+  const least = (schema: Schema = {}): unknown => {
+    if (schema.type === 'object') return leastOf(schema);
+    return schema.type === 'array' ? [] : '/a/b';
+  };
+  return Object.fromEntries(required.map((key) => [key, least(properties[key])]));
 }

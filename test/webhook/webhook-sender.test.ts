@@ -39,6 +39,7 @@ function send(
     secrets: [{ secret: SECRET }],
     timeoutMs: 5000,
     maxRedirects: 0,
+    maxPerMinute: 0,
     onUndeliverable: 'park',
     pausedFor: '',
     incarnation: '',

@@ -24,6 +24,8 @@ export interface Webhook {
   /** An attempt may take so long. */
   readonly timeoutMs: number;
   readonly maxRedirects: number;
+  /** Requests, evenly spaced; 0: no limit. */
+  readonly maxPerMinute: number;
   readonly onUndeliverable: Undeliverable;
   /** Why nothing is sent; empty: it is, in … */
   readonly pausedFor: string;

@@ -118,8 +118,8 @@ function ownCertificateOf(values: Values, { readFile }: ConfigInput, problems: s
 
 function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInput): string[] {
   return files
-    .filter((path) => (modeOf(path) & 0o007) !== 0)
-    .map((path) => `every user of this machine may read the cluster key in ${path}: chmod 600 ${path}`);
+    .filter((path) => (modeOf(path) & 0o077) !== 0)
+    .map((path) => `other users of this machine may read the cluster key in ${path}: chmod 600 ${path}`);
 }
 
 /**

@@ -19,6 +19,8 @@ export interface WebhookMemberOptions {
 /** A target that answers this wants nothing more. */
 const GONE = 410;
 
+const MINUTE_MS = 60_000;
+
 /** Retry-After may ask for a year. */
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
 
@@ -32,6 +34,10 @@ export class WebhookMember {
   private readonly underWay = new Set<Promise<void>>();
   /** Whether the webhook pauses, once it is asked to: nothing is sent before that is known, or after it. */
   private pausing: Promise<boolean> | undefined;
+  /** When the rate limit allows the next request. */
+  private nextMs = Number.NEGATIVE_INFINITY;
+  /** Each gives up a request that waits for that. */
+  private readonly waiting = new Set<() => void>();
 
   constructor(options: WebhookMemberOptions) {
     this.options = options;
@@ -54,6 +60,7 @@ export class WebhookMember {
       },
       ended: ({ code }) => {
         if (LOST.has(code)) this.lost.abort();
+        for (const giveUp of this.waiting) giveUp();
         end();
       },
     });
@@ -74,7 +81,7 @@ export class WebhookMember {
 
   /** Never rejects. */
   private async deliver(seat: Seat, { id, attempt: number, event }: Delivery): Promise<void> {
-    if ((await this.pausing) === true) return;
+    if (!(await this.isAllowed()) || (await this.pausing) === true) return;
     const { webhook } = this.options.group;
     const request = { webhook, event: eventToJson(event), source: this.options.source };
     const { attempt, retryAfterMs = 0 } = await attemptTo(this.options, request, number, this.lost.signal);
@@ -89,6 +96,24 @@ export class WebhookMember {
     if (report.pausedFor !== undefined) this.pausing = settled;
     await settled;
     seat.grant(1);
+  }
+
+  /** Resolves when the rate limit allows one more request; with false where the group has ended before. */
+  private async isAllowed(): Promise<boolean> {
+    const { group, clock } = this.options;
+    const { maxPerMinute } = group.webhook;
+    if (maxPerMinute === 0) return true;
+    const waitMs = Math.max(0, this.nextMs - clock.nowMs());
+    this.nextMs = clock.nowMs() + waitMs + MINUTE_MS / maxPerMinute;
+    return await new Promise((resolve) => {
+      const end = (isAllowed = false): void => {
+        timer.cancel();
+        this.waiting.delete(end);
+        resolve(isAllowed);
+      };
+      const timer = clock.after(waitMs, () => end(true));
+      this.waiting.add(end);
+    });
   }
 
   /** Whether it is in the log. What the target took is not sent again only because that could not be written down. */

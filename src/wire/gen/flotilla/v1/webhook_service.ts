@@ -32,6 +32,7 @@ export interface WebhookSettings {
   backoffMaxMs: number;
   onUndeliverable: Undeliverable;
   maxRedirects: number;
+  maxPerMinute: number;
 }
 
 export interface Webhook {
@@ -160,6 +161,7 @@ function createBaseWebhookSettings(): WebhookSettings {
     backoffMaxMs: 0,
     onUndeliverable: 0,
     maxRedirects: 0,
+    maxPerMinute: 0,
   };
 }
 
@@ -194,6 +196,9 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
     }
     if (message.maxRedirects !== 0) {
       writer.uint32(80).int32(message.maxRedirects);
+    }
+    if (message.maxPerMinute !== 0) {
+      writer.uint32(88).int32(message.maxPerMinute);
     }
     return writer;
   },
@@ -289,6 +294,14 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
             }
 
             message.maxRedirects = reader.int32();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.maxPerMinute = reader.int32();
             continue;
           }
         }
