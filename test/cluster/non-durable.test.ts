@@ -124,7 +124,8 @@ test(
         heard.push(...content.value.events.map(({ namespace }) => namespace));
         dropped += content.value.dropped;
         return held;
-      });
+      })
+      .catch(({ code }) => code);
     await until('it listens', () => isListening);
     const client = cluster.client();
     const data = Buffer.alloc(512 * 1024, 'x');
@@ -134,7 +135,7 @@ test(
     goOn();
     await until('it has caught up', () => heard.at(-1) === `/${published}`);
     leaving.abort();
-    await assert.rejects(reading, { code: 'CANCELLED' });
+    assert.equal(await reading, 'CANCELLED');
     reader.close();
     assert.ok(dropped > 0);
     assert.equal(heard.length + dropped, published);

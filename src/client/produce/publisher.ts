@@ -50,7 +50,9 @@ export class Publisher {
     const attempts = new Attempts(this.context, { signal });
     for (;;) {
       try {
-        const call = { timeoutMs: attempts.overdueMs(PATIENCE), signal };
+        // To give up early helps only where the next call can go to another node.
+        const timeoutMs = this.context.hosts.all.length > 1 ? attempts.overdueMs(PATIENCE) : this.context.timeoutMs;
+        const call = { timeoutMs, signal };
         const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
         attempts.contact();
         return nodes;
