@@ -12,7 +12,7 @@ import {
 } from '../storage/directory/index.js';
 import { isRemoved } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { isUnfinished } from '../storage/log/index.js';
+import { isUnfinished, Tombstones } from '../storage/log/index.js';
 import { viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
@@ -99,6 +99,9 @@ async function verifyNodeFiles(
     notes.push(
       'a new cluster was begun with this node by force, and that has not ended: run flotilla cluster recover again',
     );
+  const groupsPath = groupsPathOf(path);
+  for (const name of await nodeDisk.list(groupsPath).catch(() => []))
+    await new Tombstones(nodeDisk, groupsPath).load([name]).catch(note(join(groupsPath, name), 'replace'));
   // Made anew from the log and from the next hellos.
   await readKnownMembers(nodeDisk, path).catch(note(join(path, 'known-members'), 'start'));
   return identity;

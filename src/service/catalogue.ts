@@ -52,14 +52,19 @@ interface DeleteRequest {
   readonly stream: string;
 }
 
+/** Of a deleted stream: the members that may have a replica, and how many replicas it had. */
+interface Remains {
+  readonly holders: readonly ActorId[];
+  readonly replicas: number;
+}
+
 /** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
 export class Catalogue {
   /** Rejects with NOT_FOUND where the stream is not being restored any more. */
   readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
   /** Answers with the incarnation. */
   private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
-  /** Answers with the members that had the stream. */
-  private readonly deleteAtLeader: LeaderCall<DeleteRequest, readonly ActorId[]>;
+  private readonly deleteAtLeader: LeaderCall<DeleteRequest, Remains>;
   private readonly catchUp: LeaderCall<NodeRequest, void>;
   private readonly takesEvents: LeaderCall<NodeRequest, void>;
   private readonly streams: Streams;
@@ -127,11 +132,11 @@ export class Catalogue {
    * would go on acknowledging events, which their producers mean for the next stream of that name.
    */
   async delete(caller: Caller, { stream }: DeleteRequest): Promise<void> {
-    const holders = await this.deleteAtLeader(caller, { stream });
+    const { holders, replicas } = await this.deleteAtLeader(caller, { stream });
     const left = new Set(holders);
     const over = new AbortController();
     const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
-    const isEnough = (): boolean => 2 * left.size <= holders.length;
+    const isEnough = (): boolean => 2 * left.size <= replicas;
     const asking = holders.map(async (actor) => {
       if (await this.hasCaughtUp(caller, { stream, actor }, over.signal)) left.delete(actor);
       if (isEnough()) over.abort();
@@ -220,13 +225,16 @@ export class Catalogue {
     return requireCluster(this.view());
   }
 
-  private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<readonly ActorId[]> {
+  private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<Remains> {
     requireName(name);
     // The leader may be new, and not know all of the streams yet.
     await cluster.group.confirmReadIndex();
     const { group, placement, restoredBy } = this.entryNamed(name);
     await cluster.deleteStream(group);
-    return restoredBy === undefined ? (placement?.replicas ?? []) : [];
+    if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0 };
+    // The catalogue does not say from where a stream has moved, nor whether that has ended.
+    const holders = placement.later.length > 0 ? cluster.state.members.map(({ actor }) => actor) : placement.replicas;
+    return { holders, replicas: placement.replicas.length };
   }
 
   private async createHere(

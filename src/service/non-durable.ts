@@ -4,7 +4,7 @@ import type { Calls } from './calls.js';
 import type { Intake, NonDurableRequest } from './intake.js';
 import type { LeaderCall } from './leader-calls.js';
 import { countEvents } from './rate-limits.js';
-import { knownStream, type Streams } from './streams.js';
+import { knownStream, StreamElsewhere, type Streams } from './streams.js';
 
 /** Between nodes. */
 const HAND = 'events.hand';
@@ -36,8 +36,7 @@ export class NonDurableEvents {
     });
     relayed.answerTo(HAND, async (_, relay) => {
       const taken: boolean[] = [];
-      for (const { stream, ...batch } of relay.call.request as readonly Handed[])
-        taken.push((await knownStream(options.streams, stream)?.listeners.hand(batch)) === true);
+      for (const handed of relay.call.request as readonly Handed[]) taken.push(await this.handHere(handed));
       await relay.send(taken);
     });
   }
@@ -61,6 +60,16 @@ export class NonDurableEvents {
       others.map(({ actor }) => this.other(self, actor).hand({ ...batch, stream: name })),
     );
     return [isTakenHere, ...taken].filter(Boolean).length;
+  }
+
+  /** Batches of several streams come in one call: a replica that does not serve yet must not fail the others. */
+  private async handHere({ stream, ...batch }: Handed): Promise<boolean> {
+    try {
+      return (await knownStream(this.options.streams, stream)?.listeners.hand(batch)) === true;
+    } catch (error) {
+      if (error instanceof StreamElsewhere) return false;
+      throw error;
+    }
   }
 
   private other(self: ActorId, actor: ActorId): OtherNode {
