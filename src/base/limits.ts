@@ -38,8 +38,6 @@ export const LIMITS = {
   /** … and replicas of each: so many may be asked for, and so many it has where nobody asks. */
   streamReplicas: 7,
   streamReplicasDefault: 3,
-  /** So many streams of a cluster have metrics of their own: those that were made first. */
-  measuredStreams: 100,
   /** So many streams at a time does one node, as their leader, copy to new replicas. */
   streamsCopied: 2,
   producerNameLength: 50,

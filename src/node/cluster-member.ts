@@ -251,7 +251,7 @@ export class ClusterMember {
     const { storage, logging, metrics, space, config, founded, self } = this.options;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
-    mirror(this, space, metrics);
+    mirror(this, space, metrics, config.measuredStreams);
     tellIgnoredRetention(stream, config.retention, logger);
     for (const warning of this.ignoredPeers) logger.warn({}, warning);
     const seat = members.find(({ instance }) => instance === self.instance);

@@ -1,4 +1,4 @@
-import { type ActorId, type GroupId, LIMITS } from '../base/index.js';
+import type { ActorId, GroupId } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import type { GroupObserver, Logger } from '../group/index.js';
@@ -101,7 +101,12 @@ interface Mirrored {
 }
 
 /** Copies the state of a node in its cluster into the gauges at each scrape. */
-export function mirror({ replication, links }: Mirrored, space: SpaceGuard, metrics: Metrics): void {
+export function mirror(
+  { replication, links }: Mirrored,
+  space: SpaceGuard,
+  metrics: Metrics,
+  measuredStreams: number,
+): void {
   const { groups: host } = replication;
   metrics.onCollect(() => {
     const groups = [...host.all];
@@ -116,12 +121,12 @@ export function mirror({ replication, links }: Mirrored, space: SpaceGuard, metr
     metrics.diskMinFreeBytes.set(space.thresholdBytes);
     metrics.diskBallastBytes.set(space.ballastBytes);
     metrics.diskPressure.set(space.pressure);
-    mirrorStreams(replication, metrics);
+    mirrorStreams(replication, metrics, measuredStreams);
   });
 }
 
 /** All streams are counted, and the oldest of the cluster have figures of their own: the same ones on every node. */
-function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics): void {
+function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics, measured: number): void {
   const all = [...streams.all];
   const roles = all.map(roleOf);
   for (const role of RAFT_ROLES) metrics.streams.set(role, roles.filter((each) => each === role).length);
@@ -130,7 +135,7 @@ function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics): voi
   metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
   for (const each of byStream(metrics)) each.reset();
   const named = cluster.state.streams.length === 0 ? [DEFAULT] : cluster.state.streams;
-  for (const { name, group } of named.slice(0, LIMITS.measuredStreams)) {
+  for (const { name, group } of named.slice(0, measured)) {
     const stream = streams.get(group);
     if (stream !== undefined) mirrorStream(name, stream, metrics);
   }

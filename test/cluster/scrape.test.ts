@@ -129,6 +129,15 @@ test(
   }),
 );
 
+test(
+  'only so many streams have metrics of their own as --metrics-streams says',
+  withReadyCluster({ nodes: 1, args: ['--metrics-streams', '2'] }, async (cluster) => {
+    for (const name of ['second', 'third']) await cluster.client().createStream(name);
+    const labels = (await cluster.node(1).http('/metrics'))?.text.match(/(?<=stream=")\w+/g);
+    assert.deepEqual([...new Set(labels)], ['default', 'second']);
+  }),
+);
+
 async function traffic(node: ClusterNode): Promise<void> {
   const client = node.connect();
   try {

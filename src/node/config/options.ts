@@ -75,6 +75,12 @@ export const SERVER_OPTIONS = {
       'repeatable',
   },
   'metrics-public': { group: 'Network', summary: 'with a cluster key: /metrics needs no API key' },
+  'metrics-streams': {
+    argument: 'N',
+    group: 'Network',
+    summary: 'so many streams, the oldest, have metrics of their own; 0: none',
+    default: '100',
+  },
   insecure: { group: 'Network', summary: 'accept that anybody who reaches the port can read and write, unencrypted' },
   'cors-origin': {
     argument: 'ORIGIN',

@@ -29,6 +29,8 @@ export interface ServerConfig {
   readonly rateLimits: readonly RateLimit[];
   /** Everybody who reaches the HTTP port may read the metrics. */
   readonly metricsPublic: boolean;
+  /** So many streams have metrics of their own: those that were made first. */
+  readonly measuredStreams: number;
   /** Pages of these servers may call over HTTP: https://shop.example. */
   readonly corsOrigins: readonly string[];
   /** Webhooks may go there, and not only to public addresses. */
