@@ -78,7 +78,7 @@ test(
             body && { method: 'POST', body: JSON.stringify(body) },
           );
           assert.ok([200, 403, 404, 412].includes(status), `${path}: ${text}`);
-          return text.replaceAll(stream, '').replace(/"timestamp":"[^"]*"/g, '');
+          return text.replaceAll(stream, '').replace(/"(timestamp|incarnation)":"[^"]*"/g, '');
         };
         assert.equal(await answerOf('rich'), await answerOf('poor'));
         if (path === '/events/1.1/trace')
@@ -107,6 +107,19 @@ test(
       assert.deepEqual(parked, ['/a/1', '/a/3', '/a/4']);
       await admin.group('wide').replayParked({ glob: '/secret/*' });
       await assert.rejects(park(limited, 'wide', 1), { code: 'PERMISSION_DENIED' });
+    });
+
+    await context.test('manages the groups of its namespaces, and neither widens them nor touches others', async () => {
+      const { secret } = await admin.access.createKey('manager', [{ actions: ['manage'], namespaces: ['/a/**'] }]);
+      const manager = cluster.client({ ca, apiKey: secret, stream: 'rich' });
+      await admin.group('hidden').create();
+      await admin.webhook('hook').create({ url: 'http://127.0.0.1:1/', glob: '/a/none' });
+      await assert.rejects(manager.group('hidden').delete(), { code: 'NOT_FOUND' });
+      await assert.rejects(manager.group('hidden').replayParked(), { code: 'NOT_FOUND' });
+      await assert.rejects(manager.group('hook').delete(), { code: 'PERMISSION_DENIED' });
+      await assert.rejects(manager.group('mine').set({ glob: '/secret/*' }), { code: 'PERMISSION_DENIED' });
+      assert.equal(await manager.group('mine').replayParked(), 3);
+      await manager.group('mine').delete();
     });
   }),
 );

@@ -18,13 +18,13 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/^\{"line":1,"id":"0000000000000000000600001"\}$/m, /^\{"line":2,"status":400,"code":"INVALID_ARGUMENT"/m],
   [/"firstId":"0000000000000000000700001"/],
   [/^\{"nodes":0\}$/m],
-  [/"type":"placed"[\s\S]*"type":"paid"[\s\S]*"next":"\/v1\/streams\/default\/events\?[^"]*startAfter=0*200001"/],
-  [/^\{"events":\[\{[^\n]*"total\\":42[^\n]*\}\]\}$/m],
+  [/"type":"placed"[\s\S]*"type":"paid"[\s\S]*"next":"\/v1\/streams\/default\/events\?[^"]*startAfter=0*200001&/],
+  [/^\{"events":\[\{[^\n]*"total\\":42[^\n]*\}\],"incarnation":"\w{32}"\}$/m],
   [/^id: 0000000000000000000300001\ndata: \{[\s\S]*^id: 0000000000000000000600001$/m],
   [/"type":"placed"/, /"depth":0/, /"namespace":"\/orders\/8","count":1/],
   [/"actorIds":\[1\]/, /"maxAgeMs":null,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
   [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
-  [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\]\}$/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
+  [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\],"inc/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
   [
     /"secret":"whsec_/,
@@ -119,3 +119,20 @@ test('a cluster with a key lets in who may call, as far as its API key goes', as
   for (const path of ['streams', 'keys', 'cluster', 'streams/default', 'streams/default/namespaces'])
     assert.equal(await curl(path, ...withKey), '403', path);
 });
+
+test(
+  'the next page of a stream that was made anew is refused, although the stream has an event of that id',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const get = async (path: string) => JSON.parse((await cluster.node(1).http(path))?.text ?? '');
+    const make = async (): Promise<void> => {
+      await cluster.client().createStream('twice');
+      await cluster.client({ stream: 'twice' }).append([{ namespace: '/a' }, { namespace: '/b' }]);
+    };
+    await make();
+    const { next } = await get('/v1/streams/twice/events?limit=1');
+    assert.equal((await get(next)).events[0].namespace, '/b');
+    await cluster.client().deleteStream('twice');
+    await make();
+    assert.equal((await get(next)).code, 'POSITION_MISMATCH');
+  }),
+);

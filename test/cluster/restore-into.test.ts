@@ -47,6 +47,8 @@ test(
     assert.equal(consumed.code, 0, consumed.stderr);
     const [parentId] = idsOf(await eventsIn(orders));
     await orders.produce({ namespace: '/orders/child', parentId });
+    // A group writes down a moment later that it has passed events which its filter leaves out.
+    await until('the webhook has passed all events', async () => (await orders.webhook('shop').info()).lag === 0);
     const backup = await backedUp(cluster, 'orders');
     const expected = await eventsIn(orders);
     assert.equal(expected.length, 501);

@@ -38,12 +38,13 @@ test('the package holds what runs, and nothing else', async () => {
     'README.md',
     'cli',
     'dist',
+    'docs',
     'package.json',
     'proto',
   ]);
   const files = readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter((path) =>
     statSync(join(installed, path)).isFile(),
   );
-  const strange = files.filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|json)$|^LICENSE$/.test(path));
+  const strange = files.filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path));
   assert.deepEqual(strange, []);
 });

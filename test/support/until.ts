@@ -8,6 +8,7 @@ const POLL_MS = 40;
 
 export interface UntilOptions {
   readonly timeoutMs?: number;
+  readonly everyMs?: number;
   /** Told where it was in vain: what the condition saw last. */
   readonly state?: () => string;
 }
@@ -21,12 +22,12 @@ export async function until<T>(
   condition: () => T | Promise<T>,
   options: UntilOptions = {},
 ): Promise<Exclude<T, false | undefined>> {
-  const { timeoutMs = DEADLINE_MS, state = () => '' } = options;
+  const { timeoutMs = DEADLINE_MS, everyMs = POLL_MS, state = () => '' } = options;
   const deadline = performance.now() + timeoutMs;
   for (;;) {
     const found = await condition();
     if (found !== false && found !== undefined) return found as Exclude<T, false | undefined>;
     if (performance.now() > deadline) assert.fail(`waited ${timeoutMs} ms in vain until ${what}\n${state()}`);
-    await sleep(POLL_MS);
+    await sleep(everyMs);
   }
 }
