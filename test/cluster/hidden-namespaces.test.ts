@@ -78,7 +78,7 @@ test(
             body && { method: 'POST', body: JSON.stringify(body) },
           );
           assert.ok([200, 403, 404, 412].includes(status), `${path}: ${text}`);
-          return text.replaceAll(stream, '').replace(/"(timestamp|incarnation)":"[^"]*"/g, '');
+          return text.replaceAll(stream, '').replace(/"(timestamp|incarnation)":"[^"]*"|incarnation=\w+/g, '');
         };
         assert.equal(await answerOf('rich'), await answerOf('poor'));
         if (path === '/events/1.1/trace')
