@@ -1,12 +1,13 @@
 import { BoundedQueue, LIMITS } from '../base/index.js';
 
-/** Calls that begin and end may take so long in each turn of the event loop. */
+/** Calls that begin and end, and their messages, may take so long in each turn of the event loop. */
 const TURN_MS = 5;
 
 /**
- * Lets calls begin and end, and no more of them in one turn of the event loop than there is time for: one packet may
- * begin hundreds, and one connection that breaks may end thousands. What consensus and other callers wait for comes in
- * between. Those of one connection keep their order; connections take turns, so that none keeps others waiting.
+ * Lets calls begin, go on and end, and no more of them in one turn of the event loop than there is time for: one packet
+ * may begin hundreds or bring as many messages, and one connection that breaks may end thousands. What consensus and
+ * other callers wait for comes in between. Those of one connection keep their order; connections take turns, so that
+ * none keeps others waiting.
  */
 export class CallPace {
   /** By connection; the one whose turn it is comes first. */
@@ -24,6 +25,14 @@ export class CallPace {
     this.waiting.set(connection, queue);
     if (queue.push(step)) setImmediate(this.next);
     else step();
+  }
+
+  /**
+   * Undefined where there is time for the next message of a call, else a promise of its turn. It does not queue behind
+   * others while there is time: messages that are taken in together share an entry of the log.
+   */
+  turnOf(connection: object): Promise<void> | undefined {
+    return this.hasTime() ? undefined : new Promise((resolve) => this.run(connection, resolve));
   }
 
   /** One of these runs for each that waits, with the promises that it sets going. */

@@ -19,6 +19,7 @@ export function receiveAll<Message>(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     let settled = false;
+    let pending: ReturnType<OnMessage<Message>>;
     const settle = (error: unknown): void => {
       if (settled) return;
       settled = true;
@@ -33,7 +34,7 @@ export function receiveAll<Message>(
     const onData = (message: Message): void => {
       if (settled) return;
       try {
-        const pending = onMessage(message);
+        pending = onMessage(message);
         if (pending === undefined) return;
         source.pause();
         pending.then(() => {
@@ -44,7 +45,11 @@ export function receiveAll<Message>(
       }
     };
     onBroken(settle);
-    source.on('end', () => settle(failure()));
+    // A stream that is paused tells of its end all the same, once its last message has been handed over.
+    source.on('end', () => {
+      if (pending === undefined) settle(failure());
+      else pending.then(() => settle(failure()), settle);
+    });
     source.on('data', onData);
   });
 }

@@ -8,6 +8,7 @@ import {
 } from 'node:http2';
 import { type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
+import type { CallPace } from './call-pace.js';
 import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
@@ -56,8 +57,9 @@ export interface InboundStreamOptions extends InboundMethod {
   readonly compression: Compression | undefined;
   /** What the connection may hold for this caller. */
   readonly budgets: Budgets;
-  /** Runs what a call's end sets going when there is time for it. */
-  readonly inTurn: (step: () => void) => void;
+  /** The call's messages and its end take turns with those of other connections. */
+  readonly pace: CallPace;
+  readonly connection: object;
   /** Monotonic: the caller began the stream later than this. */
   readonly sentAfterMs: number;
   /** The answer names it, where there is one. */
@@ -162,6 +164,12 @@ export class InboundStream extends EventEmitter implements Evictable {
 
   sendTrailers(headers: OutgoingHttpHeaders): void {
     this.stream.sendTrailers(withCode(headers));
+  }
+
+  /** Undefined where the next message may be taken at once, else a promise of that. Consensus waits for no client. */
+  turn(): Promise<void> | undefined {
+    const { admits, pace, connection } = this.options;
+    return admits === 'nodes' ? undefined : pace.turnOf(connection);
   }
 
   /** The message for which grpc-js hands over an empty one now: it does so in their order. The caller releases it. */
@@ -366,7 +374,7 @@ export class InboundStream extends EventEmitter implements Evictable {
   private onClose(): void {
     this.dropAll();
     this.state = 'closed';
-    this.options.inTurn(() => this.emit('close'));
+    this.options.pace.run(this.options.connection, () => this.emit('close'));
   }
 }
 

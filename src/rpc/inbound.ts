@@ -234,7 +234,6 @@ export class Inbound {
       return;
     }
     const { sentAfterMs } = connection;
-    const inTurn = (step: () => void): void => this.pace.run(session, step);
     const inbound = new InboundStream({
       ...method,
       stream,
@@ -242,7 +241,8 @@ export class Inbound {
       credentials,
       compression,
       budgets,
-      inTurn,
+      pace: this.pace,
+      connection: session,
       sentAfterMs,
       clusterId,
     });

@@ -251,7 +251,10 @@ function duplexCall(handler: AnyHandler, support: CallSupport): handleBidiStream
     const onBroken = (listener: (error: Error) => void): void => call.onGone(listener);
     const stream: DuplexStream<unknown, unknown> = {
       send: (response) => outgoing.send(response),
-      receive: (onMessage) => receiveAll(surface, () => receiveOne(inbound, support.decoder, onMessage), onBroken),
+      receive: (onMessage) => {
+        const next = (): ReturnType<OnMessage<unknown>> => receiveOne(inbound, support.decoder, onMessage);
+        return receiveAll(surface, () => inbound?.turn()?.then(next) ?? next(), onBroken);
+      },
     };
     void settle(call, surface, outgoing, () => handler(stream, call));
   };

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { CallPace } from '../../src/rpc/call-pace.js';
-import { startFixture } from './rpc-fixture.js';
+import { proto } from '../../src/wire/index.js';
+import { framed, produceRequest, startFixture } from './rpc-fixture.js';
 
 /** Longer than calls may take of a turn. */
 const LONG_MS = 8;
@@ -65,4 +67,33 @@ test('a call that was given up before its turn never begins, and the server goes
   }
   const request = { stream: '', events: [], packed: undefined, producer: undefined, conditions: [] };
   assert.deepEqual(await client.unary('append', request), { receipt: undefined });
+});
+
+test('the messages of one packet are taken in over many turns, in order, and the end behind them', async (context) => {
+  const seen: string[] = [];
+  const { address } = await startFixture(context, {
+    produce: async (stream) => {
+      await stream.receive(({ requestId }) => {
+        seen.push(requestId);
+        setImmediate(() => seen.push('others'));
+        workFor(LONG_MS);
+      });
+      seen.push('end');
+    },
+  });
+  const session = connect(`http://${address}`);
+  context.after(() => session.destroy());
+  const ids = ['1', '2', '3', '4', '5', '6'];
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': '/flotilla.v1.EventService/Produce',
+    'content-type': 'application/grpc',
+  });
+  stream.end(Buffer.concat(ids.map((id) => framed(proto.ProduceRequest.encode(produceRequest(Number(id))).finish()))));
+  await once(stream.resume(), 'close');
+  assert.deepEqual(
+    seen.filter((each) => each !== 'others'),
+    [...ids, 'end'],
+  );
+  assert.ok(seen.indexOf('others') < seen.indexOf('3'), `others have their turn in between: ${seen}`);
 });

@@ -8,7 +8,7 @@ import { MESSAGE_BYTES_MAX } from '../../src/rpc/index.js';
 import { ServerCertificates } from '../../src/rpc/server.js';
 import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 import { encodeMessage, proto } from '../../src/wire/index.js';
-import { appendRequest, appendResponse, produceRequest, startFixture } from './rpc-fixture.js';
+import { appendRequest, appendResponse, framed, produceRequest, startFixture } from './rpc-fixture.js';
 
 const APPEND = '/flotilla.v1.EventService/Append';
 const PRODUCE = '/flotilla.v1.EventService/Produce';
@@ -34,13 +34,6 @@ function open(
   });
   stream.on('error', () => undefined);
   return stream;
-}
-
-/** A message as it travels. */
-function framed(bytes: Uint8Array, compressed = false, length = bytes.byteLength): Buffer {
-  const prefix = Buffer.from([compressed ? 1 : 0, 0, 0, 0, 0]);
-  prefix.writeUInt32BE(length, 1);
-  return Buffer.concat([prefix, bytes]);
 }
 
 /** How a call ends: gRPC status and our code. */

@@ -87,3 +87,10 @@ export const produceResponse = (requestId: number): proto.ProduceResponse => ({
 export const readResponse = (data: Uint8Array): proto.ReadResponse => ({
   content: { $case: 'batches', value: { batches: [data] } },
 });
+
+/** A message as it travels. */
+export function framed(bytes: Uint8Array, compressed = false, length = bytes.byteLength): Buffer {
+  const prefix = Buffer.from([compressed ? 1 : 0, 0, 0, 0, 0]);
+  prefix.writeUInt32BE(length, 1);
+  return Buffer.concat([prefix, bytes]);
+}
