@@ -77,6 +77,7 @@ export const SLOW = [
   'test/client/other-cluster.test.ts',
   'test/client/outages.test.ts',
   'test/client/produce/produce.test.ts',
+  'test/client/produce/staying.test.ts',
   'test/client/read/log-read.test.ts',
   'test/client/read/read.test.ts',
   'test/client/released.test.ts',

@@ -109,8 +109,6 @@ export const TIME_LIMITS = {
   /** The same for one on which a read is open, which may have nothing to tell for long. */
   clientReadKeepaliveTimeMs: 300,
   clientReadKeepaliveTimeoutMs: 700,
-  /** A client that follows no leader leaves a node that has refused everything for this time. */
-  clientRefusedMs: 4000,
   /** A leader waits so long for another node to take events that are not stored. */
   hearingMs: 1_000,
   /** How often a node writes to its status log. */

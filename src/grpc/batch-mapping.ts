@@ -79,10 +79,10 @@ export function answerToProto(answer: ProduceAnswer): proto.ProduceResponse {
         outcome: { $case: 'failure', value: failureToProto(answer.failure) },
       };
     case 'leader': {
-      const { actor, address, members } = answer;
+      const { actor, address, members, isThisNode } = answer;
       return {
         requestId: NO_REQUEST,
-        outcome: { $case: 'leader', value: { actorId: actor, address, members: [...members] } },
+        outcome: { $case: 'leader', value: { actorId: actor, address, members: [...members], isThisNode } },
       };
     }
   }

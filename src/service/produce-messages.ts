@@ -18,6 +18,8 @@ export type ProduceAnswer =
       readonly actor: ActorId;
       readonly address: string;
       readonly members: readonly string[];
+      /** The producer is connected to the leader itself. */
+      readonly isThisNode: boolean;
     };
 
 /** A producer, as it sends and hears. */

@@ -218,7 +218,8 @@ export class ProduceSession {
       if (leader !== undefined && address !== undefined && news !== this.told) {
         this.told = news;
         const members = this.options.streams.memberAddresses();
-        await this.send({ kind: 'leader', actor: leader, address, members });
+        const isThisNode = leader === stream.group.self && this.options.caller.via === undefined;
+        await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
         this.endBehindRefusal();
       }
       await stream.group.roleChanged(this.ending.signal);

@@ -143,7 +143,7 @@ export class FakeNode {
   /** Ends the connection of a read by killing it after so many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
-  leader: proto.LeaderNotice | undefined;
+  leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
@@ -206,9 +206,13 @@ export class FakeNode {
   }
 
   /** Tells those whom it has refused, and who still listen, where the leader is. */
-  announce(leader: proto.LeaderNotice): void {
-    for (const stream of this.refusing)
-      void stream.send({ requestId: '0', outcome: { $case: 'leader', value: leader } });
+  announce(leader: NonNullable<FakeNode['leader']>): void {
+    for (const stream of this.refusing) this.tell(stream, leader);
+  }
+
+  private tell(stream: ServerStream<proto.ProduceResponse>, leader: NonNullable<FakeNode['leader']>): void {
+    const value = { ...leader, isThisNode: leader.actorId === this.actor };
+    void stream.send({ requestId: '0', outcome: { $case: 'leader', value } });
   }
 
   private async produce(
@@ -217,8 +221,7 @@ export class FakeNode {
   ): Promise<void> {
     this.openStreams++;
     call.sendHeaders();
-    if (this.leader !== undefined)
-      void stream.send({ requestId: '0', outcome: { $case: 'leader', value: this.leader } });
+    if (this.leader !== undefined) this.tell(stream, this.leader);
     const answers: Promise<void>[] = [];
     // What keeps one stream's batches in order: behind a refused one no other is taken in.
     let refusal: Verdict | undefined;

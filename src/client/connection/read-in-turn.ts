@@ -9,6 +9,12 @@ const KEEPALIVE = {
   keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
 } as const;
 
+/**
+ * So many times as long as other answers the begin of a read may take: its node may wait for the next leader, which is
+ * elected within 1.25 election time-outs.
+ */
+const BEGINS_WITHIN = 1.65;
+
 /** What is read over as many connections as it takes. It knows how far it has come, and asks for what is left. */
 export interface ResumableRead<Service extends RpcService, Name extends MethodNames<Service, false, true>, Item> {
   readonly service: Service;
@@ -68,8 +74,7 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
       if (read.beginsAtOnce !== true) call.onHeaders(begun);
       try {
         await connected(client, call, attempts.overdueMs());
-        // Pings tell that it is there: it may wait for the next leader.
-        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(2), call, client.address);
+        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(BEGINS_WITHIN), call, client.address);
         for await (const response of call) {
           if (!hasBegun) begun();
           const item = read.take(response, client.address);

@@ -1,5 +1,7 @@
 /** Tells when batches are under way, and no answer has come for too long. */
 export class AnswerWatch {
+  /** Half of the time is over. */
+  isLate = false;
   private readonly overdueMs: () => number;
   private readonly onOverdue: () => void;
   private timer: NodeJS.Timeout | undefined;
@@ -12,9 +14,10 @@ export class AnswerWatch {
   /** The connection has taken a batch: an answer is to come within `ms`. */
   readonly begin = (ms = this.overdueMs()): void => {
     this.timer ??= setTimeout(() => {
+      this.isLate = true;
       // Answers may have come while this process was busy: they are read before the second half is over.
       this.timer = setTimeout(() => {
-        this.timer = undefined;
+        this.end();
         this.onOverdue();
       }, ms / 2);
     }, ms / 2);
@@ -23,6 +26,7 @@ export class AnswerWatch {
   /** An answer has come, or none is waited for any more. */
   end(): void {
     clearTimeout(this.timer);
+    this.isLate = false;
     this.timer = undefined;
   }
 }

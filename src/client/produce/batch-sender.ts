@@ -9,8 +9,21 @@ import type { Numbering } from './numbering.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import type { Receipt } from './receipt.js';
-import { isOfAnotherIncarnation, isRefusal, NOT_THERE, OUT_OF_TURN, UNKNOWN_PRODUCER } from './refusals.js';
+import {
+  isOfAnotherIncarnation,
+  isRefusal,
+  LEADS_NO_MORE,
+  NOT_THERE,
+  OUT_OF_TURN,
+  UNKNOWN_PRODUCER,
+} from './refusals.js';
 import { SignalledCalls } from './signalled-calls.js';
+
+/** The leader as the node of a link told it last. */
+interface Told extends Pick<proto.LeaderNotice, 'address' | 'isThisNode'> {
+  readonly link: ProduceLink;
+  readonly hasChanged: boolean;
+}
 
 /**
  * Batches, sends, and settles. What is produced within one turn of the event loop, and whatever waits while the window
@@ -36,8 +49,7 @@ export class BatchSender implements ProduceLinkEvents {
   /** Calls were given up since the last pump. */
   private hasGivenUp = false;
   private lastError: FlotillaError | undefined;
-  /** The leader as the current link's node told it last. */
-  private told: { readonly link: ProduceLink; readonly leader: string; readonly hasChanged: boolean } | undefined;
+  private told: Told | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
   /** Settled when every call has its answer. */
   private closing: Deferred<void> | undefined;
@@ -105,6 +117,7 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
+    if (LEADS_NO_MORE.has(error.code) && this.leavesLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
     const isOutOfTurn = OUT_OF_TURN.has(error.code) && this.numbering.hasEarlier(batch);
@@ -118,11 +131,12 @@ export class BatchSender implements ProduceLinkEvents {
     this.schedule();
   }
 
-  onLeader(link: ProduceLink, address: string, members: readonly string[]): void {
+  onLeader(link: ProduceLink, { address, members, isThisNode }: proto.LeaderNotice): void {
     for (const member of members) this.context.hosts.learn(member);
     this.keeper.leaderKnown(link, address);
-    const hasChanged = this.told?.link === link && this.told.leader !== address;
-    this.told = { link, leader: address, hasChanged };
+    const hasChanged = this.told?.link === link && this.told.address !== address;
+    if (hasChanged && this.leavesLateLeader(link)) return;
+    this.told = { link, address, isThisNode, hasChanged };
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node has passed on what is in flight to the former leader, which may never answer.
     this.answers.end();
@@ -151,17 +165,28 @@ export class BatchSender implements ProduceLinkEvents {
     const link = this.keeper.current;
     if (link === undefined || this.pending.inFlightCount === 0) return;
     if (this.told?.link === link && this.told.hasChanged) {
-      const { leader } = this.told;
+      const leader = this.told.address;
       link.close();
       this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} leads now`, { leader }), true);
     } else if (this.context.hosts.all.length === 1) {
       this.answers.begin();
     } else {
-      const why = `${link.address} has not answered for ${this.keeper.overdueMs} ms`;
-      this.keeper.silent(link);
-      link.close();
-      this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', why));
+      this.giveUp(link, `has not answered for ${this.keeper.overdueMs} ms`);
     }
+  }
+
+  /** A leader that has lost its place while it owed an answer for long is cut off: one that hands over is quick. */
+  private leavesLateLeader(link: ProduceLink): boolean {
+    const wasLeader = this.told?.link === link && this.told.isThisNode;
+    if (!wasLeader || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
+    this.giveUp(link, 'has lost its leadership without an answer');
+    return true;
+  }
+
+  private giveUp(link: ProduceLink, why: string): void {
+    this.keeper.silent(link);
+    link.close();
+    this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${link.address} ${why}`));
   }
 
   /**

@@ -46,7 +46,8 @@ export class LinkKeeper {
   private searchEndsMs: number | undefined;
   /** Why the first attempt of the search has failed: the last one may have had no time left to find out anything. */
   private unreachableBecause: FlotillaError | undefined;
-  private refusedSinceMs: number | undefined;
+  /** The node that a client which follows no leader stays with, while that takes no batches. */
+  private refusing: { readonly address: string; sinceMs: number } | undefined;
   /** Since when hosts of another cluster are met, and none that takes batches. */
   private foreignSinceMs: number | undefined;
   private following = false;
@@ -78,6 +79,10 @@ export class LinkKeeper {
     return this.state.name === 'draining';
   }
 
+  private get isAskingOthers(): boolean {
+    return this.refusing !== undefined && this.refusing.address !== this.options.hosts.preferred;
+  }
+
   /** There is something to send. */
   want(): void {
     if (this.state.name === 'idle') void this.connect();
@@ -87,7 +92,7 @@ export class LinkKeeper {
   succeeded(): void {
     this.backOff.succeeded();
     this.answerTimeout.answered();
-    this.refusedSinceMs = undefined;
+    this.refusing = undefined;
     this.foreignSinceMs = undefined;
   }
 
@@ -97,14 +102,11 @@ export class LinkKeeper {
     // A node that takes batches names the members along with the leader; one that knows of no leader has to be asked.
     this.options.onConnected(link.address);
     this.chooseHost(link.address, error, true);
-    const listens = awaitsLeader(link, error);
-    this.state = {
-      name: 'draining',
-      link,
-      next: undefined,
-      pauseMs: listens ? LIMITS.clientListenMs : this.pauseAfter(link, error),
-      listens,
-    };
+    const draining = { name: 'draining', link, next: undefined } as const;
+    if (!awaitsLeader(link, error)) this.state = { ...draining, pauseMs: this.pauseAfter(link, error), listens: false };
+    // The round of the other nodes is quick, so that a leader which is elected finds the client with its own node.
+    else if (this.isAskingOthers) this.state = { ...draining, pauseMs: 0, listens: false };
+    else this.state = { ...draining, pauseMs: LIMITS.clientListenMs, listens: true };
   }
 
   /** Nothing is in flight any more on the link that is being left. */
@@ -274,14 +276,21 @@ export class LinkKeeper {
     const { hosts, followLeader } = this.options;
     if (error.leader !== undefined && error.leader !== address && this.preferLeader(error.leader)) return;
     if (error.code === 'TOO_MANY_REQUESTS') return;
-    if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader) {
-      // The client stays with a node that answers: an election takes less time than this.
-      const nowMs = performance.now();
-      this.refusedSinceMs ??= nowMs;
-      if (nowMs - this.refusedSinceMs < LIMITS.clientRefusedMs) return;
-      this.refusedSinceMs = undefined;
-    }
+    if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);
+  }
+
+  /**
+   * A node that refuses may wait for an election, or be cut off. So from time to time each of the others is asked once:
+   * where none of them has a leader either, the client is back with its own.
+   */
+  private staysWith(address: string): boolean {
+    const nowMs = performance.now();
+    this.refusing ??= { address, sinceMs: nowMs };
+    if (address !== this.refusing.address) return false;
+    if (nowMs - this.refusing.sinceMs < LIMITS.clientOverdueMs) return true;
+    this.refusing.sinceMs = nowMs;
+    return false;
   }
 
   /** False where the client does not follow it. */

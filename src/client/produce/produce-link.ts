@@ -21,8 +21,8 @@ export interface ProduceLink {
 export interface ProduceLinkEvents {
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void;
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void;
-  /** The node told where the stream's leader is, and all members: HOST:PORT. */
-  onLeader(link: ProduceLink, address: string, members: readonly string[]): void;
+  /** The node told where the stream's leader is, and all members. */
+  onLeader(link: ProduceLink, notice: proto.LeaderNotice): void;
   /** The stream is over; what was sent and not answered has no answer any more. */
   onEnd(link: ProduceLink, error: FlotillaError): void;
 }
@@ -120,7 +120,7 @@ export class RpcProduceLink implements ProduceLink {
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':
-        this.events.onLeader(this, outcome.value.address, outcome.value.members);
+        this.events.onLeader(this, outcome.value);
         return;
       case 'failure':
         this.events.onFailure(this, Number(requestId), failureFromProto(outcome.value));

@@ -26,3 +26,6 @@ export function isRefusal(error: FlotillaError): boolean {
 export function isOfAnotherIncarnation({ code, message }: FlotillaError): boolean {
   return code === 'POSITION_MISMATCH' && message.includes('producer.incarnation');
 }
+
+/** What a leader says of its open batches when it has lost its place. */
+export const LEADS_NO_MORE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'OUTCOME_UNKNOWN']);

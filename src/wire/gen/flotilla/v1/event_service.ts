@@ -76,6 +76,7 @@ export interface LeaderNotice {
   actorId: number;
   address: string;
   members: string[];
+  isThisNode: boolean;
 }
 
 export interface ReadRequest {
@@ -803,7 +804,7 @@ export const Failure: MessageFns<Failure> = {
 };
 
 function createBaseLeaderNotice(): LeaderNotice {
-  return { actorId: 0, address: "", members: [] };
+  return { actorId: 0, address: "", members: [], isThisNode: false };
 }
 
 export const LeaderNotice: MessageFns<LeaderNotice> = {
@@ -816,6 +817,9 @@ export const LeaderNotice: MessageFns<LeaderNotice> = {
     }
     for (const v of message.members) {
       writer.uint32(26).string(v!);
+    }
+    if (message.isThisNode !== false) {
+      writer.uint32(32).bool(message.isThisNode);
     }
     return writer;
   },
@@ -855,6 +859,14 @@ export const LeaderNotice: MessageFns<LeaderNotice> = {
             }
 
             message.members.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isThisNode = reader.bool();
             continue;
           }
         }

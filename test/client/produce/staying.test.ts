@@ -1,0 +1,39 @@
+/** A producer that follows no leader stays with its node, unless that is cut off from the others. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LIMITS } from '../../../src/base/index.js';
+import { clientOf, cluster, only } from '../../support/fake-cluster.js';
+
+const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
+
+test('a leader that loses its place while it owes an answer is not asked again', async () => {
+  const { nodes } = await cluster(2);
+  const first = only(nodes);
+  first.leader = { actorId: 1, address: first.address, members: [] };
+  first.onBatch = (_, position) =>
+    position === 0 ? sleep(LIMITS.clientOverdueMs, { failure: { code: 'NOT_LEADER' } }) : 'append';
+  const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
+  assert.equal(receipt.eventId.actor, 2);
+});
+
+test('a node that knows no leader is left for one that takes batches, however many others refuse', async () => {
+  const { nodes } = await cluster(3);
+  for (const node of nodes.slice(0, 2)) node.onBatch = () => NO_LEADER;
+  const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
+  assert.equal(receipt.eventId.actor, 3);
+  assert.equal(nodes[1]?.received.length, 1);
+});
+
+test('where no node knows a leader, the producer is back with its own when one is elected', async () => {
+  const { nodes } = await cluster(3);
+  let isElected = false;
+  for (const node of nodes)
+    node.onBatch = () => {
+      if (isElected) return 'append';
+      isElected = node.actor === 3;
+      return NO_LEADER;
+    };
+  const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
+  assert.equal(receipt.eventId.actor, 1);
+});
