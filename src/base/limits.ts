@@ -122,6 +122,8 @@ export const LIMITS = {
   /** Events of a group that its members hold, or that wait for one: so many, and so many bytes of them. */
   groupEvents: 65_536,
   groupBytes: 16 * MiB,
+  /** A group reads no further while so many could be delivered: what waits for long is costly to the collector. */
+  groupReadyEvents: 2000,
   /** What all groups of a node hold so; one that has nothing yet reads on until it is twice as much. */
   groupsBytes: 32 * MiB,
   /** What one member may hold. */

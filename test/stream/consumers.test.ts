@@ -46,12 +46,30 @@ async function join(cluster: TestCluster, leader: number, credit: number, group 
   return { seat, deliveries };
 }
 
-test('a backlog of more events than may be open comes whole, once there is room for it', async () => {
-  const count = LIMITS.groupEvents + 40_000;
-  const cluster = await withGroup({ order: 'none' });
-  const body = packBody(Array.from({ length: 10_000 }, () => ({ namespace: '/a', data: new Uint8Array(0) })));
+/** Of events without data, in a thousand namespaces. */
+async function withBacklog(count: number, settings: Partial<GroupSettings>): Promise<TestCluster> {
+  const cluster = await withGroup(settings);
+  const data = new Uint8Array(0);
+  const body = packBody(Array.from({ length: 10_000 }, (_, at) => ({ namespace: `/${at % 1000}`, data })));
   for (let sent = 0; sent < count; sent += 10_000) void cluster.stream(1).submit(body);
   await cluster.commitIsKnown();
+  return cluster;
+}
+
+test('a group reads no further while enough events wait for a member, and goes on when they are taken', async () => {
+  const cluster = await withBacklog(100_000, { order: 'none' });
+  const { groupMemory } = cluster.stream(1).consumers['options'].budget;
+  await join(cluster, 1, 0);
+  assert.ok(groupMemory.bytes < LIMITS.groupBytes, `${groupMemory.bytes} bytes are held`);
+  // None of them answers: together they take more than the first read has brought.
+  for (let members = 0; members < 20; members++)
+    assert.equal((await join(cluster, 1, LIMITS.groupMemberEvents)).deliveries.length, LIMITS.groupMemberEvents);
+});
+
+test('a backlog of more events than may be open comes whole, once there is room for it', async () => {
+  const count = LIMITS.groupEvents + 40_000;
+  // Most events wait for the one before them in their namespace, so that the group reads as far as it may.
+  const cluster = await withBacklog(count, { order: 'namespace' });
   const total = cluster.stream(1).state.nextCounter - 1;
   // Until it takes some, as much is read as may wait.
   const { seat, deliveries } = await join(cluster, 1, 0);

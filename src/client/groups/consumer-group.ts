@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, toFlotillaError } from '../../base/index.js';
+import { invalidArgument, LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
@@ -7,10 +7,11 @@ import { type CallOptions, linkSignals, signalOf } from '../connection/signals.j
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
-import { Delivery } from './delivery.js';
+import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { type GroupOptions, type GroupStart, settingsOf, startOf } from './group-options.js';
+import { Handling } from './handling.js';
 import { Membership } from './membership.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
 
@@ -110,16 +111,16 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
     const { signal, release } = linkSignals([this.context.closing, ending]);
-    const busy = new Set<Promise<void>>();
+    const handling = new Handling({ form: this.form, handler, onFailure, signal });
     try {
       await this.create({ signal });
-      await this.follow(handler, { concurrency, signal, onFailure }, busy);
+      await this.follow(handling, concurrency, signal);
       if (ending?.aborted !== true) throw clientClosed();
     } catch (error) {
       if (ending?.aborted !== true) throw error;
     } finally {
       release();
-      await Promise.all(busy);
+      await handling.idle();
     }
   }
 
@@ -138,28 +139,16 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return this.deliveries();
   }
 
-  /** A member at one leader after another, until `signal` ends it. `busy` are the events that are with the handler. */
-  private async follow(
-    handler: (delivery: Delivery<Out, In>) => unknown,
-    options: RunOptions<Out, In> & { readonly concurrency: number },
-    busy: Set<Promise<void>>,
-  ): Promise<void> {
-    const { concurrency, signal } = options;
+  /** A member at one leader after another, until `signal` ends it. */
+  private async follow(handling: Handling<Out, In>, concurrency: number, signal: AbortSignal): Promise<void> {
     const attempts = new Attempts(this.context, { isRead: true, signal });
-    const isStopped = (): boolean => signal?.aborted === true;
     /** The node that did not answer last, and whether it is the leader, whose events have to come by way of another. */
     let silent = '';
     let isPassedOn = false;
-    let thrown: { readonly error: unknown } | undefined;
-    while (!isStopped()) {
+    while (!signal.aborted) {
       const membership = new Membership(this.context, attempts.address);
-      const end = async (): Promise<void> => {
-        // A handler that aborts the signal at once is not among them yet, and some events may still be on their way.
-        do await Promise.all(busy);
-        while (busy.size > 0);
-        membership.close(stopped());
-      };
-      signal?.addEventListener('abort', end, { once: true });
+      const end = (): Promise<void> => handling.idle().then(() => membership.leave());
+      signal.addEventListener('abort', end, { once: true });
       try {
         await membership.follow(
           {
@@ -172,22 +161,11 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
             attempts.contact();
             attempts.progress();
           },
-          (delivered) => {
-            const delivery = new Delivery(membership, delivered, this.form);
-            const work = this.handle(handler, delivery, options, () => {
-              if (!isStopped()) membership.welcome();
-            })
-              .catch((error: unknown) => {
-                thrown = { error };
-                membership.close(stopped());
-              })
-              .then(() => void busy.delete(work));
-            busy.add(work);
-          },
+          (delivered) => void handling.handle(delivered, membership),
         );
       } catch (error) {
-        if (thrown !== undefined) throw thrown.error;
-        if (isStopped()) break;
+        if (handling.thrown !== undefined) throw handling.thrown.error;
+        if (signal.aborted) break;
         const failure = toFlotillaError(error);
         const { leader, code } = failure;
         const asked = attempts.address;
@@ -197,35 +175,9 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
         isPassedOn = leader === silent;
         if (leader !== undefined) attempts.address = isPassedOn ? asked : leader;
       } finally {
-        signal?.removeEventListener('abort', end);
+        signal.removeEventListener('abort', end);
       }
     }
-  }
-
-  /** Calls `onHandled` when the next event may come. Rejects only with what `onFailure` throws. */
-  private async handle(
-    handler: (delivery: Delivery<Out, In>) => unknown,
-    delivery: Delivery<Out, In>,
-    { onFailure }: RunOptions<Out, In>,
-    onHandled: () => void,
-  ): Promise<void> {
-    const failed = async (error: unknown): Promise<void> => {
-      try {
-        onFailure?.(error, delivery);
-      } finally {
-        // Where the event is not with this member any more, it comes again anyway.
-        if (!delivery.isSettled) await delivery.retry().catch(() => undefined);
-      }
-    };
-    try {
-      await handler(delivery);
-    } catch (error) {
-      await failed(error);
-      onHandled();
-      return;
-    }
-    onHandled();
-    if (!delivery.isSettled) await delivery.acknowledge().catch(failed);
   }
 }
 
@@ -239,8 +191,4 @@ function warnOnce(group: string): (error: unknown) => void {
     const message = `a member of the group ${group} could not deal with an event, which comes again`;
     process.emitWarning(message, { type: 'FlotillaWarning', detail: `${detail}\nonFailure hears of every failure.` });
   };
-}
-
-function stopped(): FlotillaError {
-  return new FlotillaError('CANCELLED', 'the member was stopped by its signal');
 }

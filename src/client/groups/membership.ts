@@ -65,8 +65,12 @@ export class Membership implements Answers {
     void this.send();
   }
 
+  leave(): void {
+    this.close(new FlotillaError('CANCELLED', 'the member was stopped'));
+  }
+
   /** What has no answer comes again, or is done: who knows. */
-  close(reason: FlotillaError): void {
+  private close(reason: FlotillaError): void {
     this.isClosed = true;
     for (const { reject } of this.waiting.values())
       reject(
@@ -79,6 +83,7 @@ export class Membership implements Answers {
     this.client.close();
   }
 
+  /** Those of one turn of the event loop get the same promise. */
   acknowledge(id: number): Promise<void> {
     this.acknowledged.push(id);
     return this.send();

@@ -22,6 +22,8 @@ export interface OpenEvent {
   readonly place: Place | undefined;
   /** That have failed. */
   attempts: number;
+  /** The next of its lane, which waits for it. */
+  behind?: OpenEvent | undefined;
 }
 
 /**
@@ -32,7 +34,8 @@ export interface OpenEvent {
  */
 export class Lanes {
   private readonly order: GroupOrder;
-  private readonly lanes = new Map<string, BoundedQueue<OpenEvent>>();
+  /** The last event of each lane. */
+  private readonly lanes = new Map<string, OpenEvent>();
   private readonly fresh = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   /** They were delivered before, and go first. */
   private readonly failed = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
@@ -44,18 +47,23 @@ export class Lanes {
   /** `isPaused`: it does not go out yet. Returns whether it is the next of its lane all the same: see {@link again}. */
   add(open: OpenEvent, isPaused = false): boolean {
     const key = this.laneOf(open);
-    const lane = key === undefined ? undefined : this.lanes.get(key);
-    if (lane !== undefined) {
-      lane.push(open);
+    const last = key === undefined ? undefined : this.lanes.get(key);
+    if (key !== undefined) this.lanes.set(key, open);
+    if (last !== undefined) {
+      last.behind = open;
       return false;
     }
-    if (key !== undefined) this.lanes.set(key, new BoundedQueue(Number.POSITIVE_INFINITY));
     if (!isPaused) this.fresh.push(open);
     return isPaused;
   }
 
+  /** So many may be delivered now. */
+  get readyCount(): number {
+    return this.failed.length + this.fresh.length;
+  }
+
   get hasNext(): boolean {
-    return this.failed.length > 0 || this.fresh.length > 0;
+    return this.readyCount > 0;
   }
 
   next(): OpenEvent | undefined {
@@ -70,9 +78,9 @@ export class Lanes {
   settled(open: OpenEvent): void {
     const key = this.laneOf(open);
     if (key === undefined) return;
-    const next = this.lanes.get(key)?.shift();
-    if (next === undefined) this.lanes.delete(key);
-    else this.fresh.push(next);
+    if (open.behind === undefined) this.lanes.delete(key);
+    else this.fresh.push(open.behind);
+    open.behind = undefined;
   }
 
   private laneOf({ event }: OpenEvent): string | undefined {

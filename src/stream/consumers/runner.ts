@@ -11,6 +11,8 @@ import type { Delivery, MemberPort, Refusal, Seat, Settlement } from './member.j
 import { parkedCopy } from './parked.js';
 import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
 
+const NO_FAILURE: FailedEvent = [0, 0, 0];
+
 export interface RunnerOptions {
   readonly group: ConsumerGroup;
   readonly clock: Clock;
@@ -111,12 +113,13 @@ export class Runner {
         const open = replays.map((replay): OpenEvent => ({ ...replay, place: undefined, attempts: 0 }));
         for (const event of events) {
           const first = this.known + 1;
-          open.push({ event, range: [first, event.id.counter], place: { first, isSettled: false }, attempts: 0 });
+          const place = { first, isSettled: false };
+          open.push({ event, range: [first, event.id.counter], place, attempts: 0, behind: undefined });
           this.known = event.id.counter;
         }
         this.progress.read(open, through, skipped);
         for (const each of open) {
-          const [, attempts, retryMs] = failed.get(each.range[1]) ?? [0, 0, 0];
+          const [, attempts, retryMs] = failed.get(each.range[1]) ?? NO_FAILURE;
           each.attempts = attempts;
           // What waits for its next attempt goes on doing so under another leader.
           const pauseMs = retryMs === 0 ? 0 : retryMs - this.options.clock.utcMs();
@@ -135,7 +138,11 @@ export class Runner {
   }
 
   private get isFull(): boolean {
-    return this.progress.openCount >= LIMITS.groupEvents || this.options.memory.bytes >= LIMITS.groupBytes;
+    return (
+      this.lanes.readyCount >= LIMITS.groupReadyEvents ||
+      this.progress.openCount >= LIMITS.groupEvents ||
+      this.options.memory.bytes >= LIMITS.groupBytes
+    );
   }
 
   // And go out
@@ -165,6 +172,7 @@ export class Runner {
       else events.push(open);
     }
     for (const [member, events] of given) this.send(member, events);
+    if (!this.isFull) this.roomMade();
     this.watch();
   }
 
@@ -245,10 +253,8 @@ export class Runner {
   }
 
   private closed(settled: readonly OpenEvent[]): void {
-    for (const open of settled) {
-      this.options.memory.changed(-weightOf(open.event));
-      this.lanes.settled(open);
-    }
+    for (const open of settled) this.lanes.settled(open);
+    this.options.memory.changed(-settled.reduce((sum, { event }) => sum + weightOf(event), 0));
     if (!this.isFull) this.roomMade();
     this.plan();
     this.planPosition();
