@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { FlotillaClient } from '../../src/client/index.js';
 import { FakeLog, FakeNode } from './fake-node.js';
@@ -101,7 +101,9 @@ export async function surviveOutages(count: number): Promise<number> {
     await untilReleased(standing);
     for (const host of hosts) host.forget();
     collect();
-    return process.memoryUsage().heapUsed;
+    // V8 goes on compiling for hundreds of outages, and that is no leak.
+    const code = getHeapCodeStatistics();
+    return process.memoryUsage().heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size;
   };
   // What is compiled and cached on the way shows in the first part.
   const first = await heapAfter(count / 2);
