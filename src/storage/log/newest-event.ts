@@ -2,6 +2,7 @@ import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, type
 import type { NamespaceFilter } from '../../event/index.js';
 import { inTurns, type NamedEvent, type Turns } from '../../stream/index.js';
 import { batchesOf, type LogRecord, lastEventsOf, openStoredBatch } from '../../wire/index.js';
+import type { NamespaceIndexer, Newest } from '../namespace-index/index.js';
 import type { Segment } from '../segment/index.js';
 
 /** So many sealed segments at most wait for their indexes before their records are read instead. */
@@ -16,21 +17,40 @@ export function indexedThrough(segments: readonly Segment[], through: LogIndex):
   return (indexed ?? oldest)?.tail.index ?? logIndex(0);
 }
 
-/** The newest event of a sealed segment, behind a counter, that has one of some namespaces. */
+/** To read a segment that is no larger costs less than to wait for its index. */
+const READ_BYTES_MAX = 128 * 1024;
+
+/**
+ * The newest event of a sealed segment, behind a counter, that has one of some namespaces. An index that is missing is
+ * waited for: after much was written hundreds may be, and each append that read them would keep them from being made.
+ */
 export async function newestIn(
   segment: Segment,
   wanted: NamespaceFilter,
   afterCounter: number,
-  turns: Turns,
+  { turns, indexer }: { readonly turns: Turns; readonly indexer: NamespaceIndexer | undefined },
 ): Promise<NamedEvent | undefined> {
+  let newest = await newestIndexed(segment, wanted, afterCounter);
+  if (newest === undefined && segment.bytes > READ_BYTES_MAX) {
+    await indexer?.hurry(segment);
+    newest = await newestIndexed(segment, wanted, afterCounter);
+  }
+  return newest === undefined ? await newestRead(segment, wanted, afterCounter, turns) : newest.event;
+}
+
+/** Undefined where there is no index, or a damaged one. */
+async function newestIndexed(
+  { namespaces }: Segment,
+  wanted: NamespaceFilter,
+  afterCounter: number,
+): Promise<Newest | undefined> {
   try {
-    const newest = await segment.namespaces.newest(wanted, afterCounter);
-    if (newest !== undefined) return newest.event;
+    return await namespaces.newest(wanted, afterCounter);
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'DATA_LOSS')) throw error;
-    segment.namespaces.noteDamage();
+    namespaces.noteDamage();
+    return undefined;
   }
-  return await newestRead(segment, wanted, afterCounter, turns);
 }
 
 async function newestRead(

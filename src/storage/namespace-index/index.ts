@@ -1,3 +1,3 @@
 export { SegmentMatch } from './glob-match.js';
 export { type Indexable, NamespaceIndexer, Pace } from './indexer.js';
-export { namespacesPath, SegmentNamespaces, verifyIndex, type WithIndex } from './segment-namespaces.js';
+export { type Newest, namespacesPath, SegmentNamespaces, verifyIndex, type WithIndex } from './segment-namespaces.js';

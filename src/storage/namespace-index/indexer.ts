@@ -76,6 +76,8 @@ export class NamespaceIndexer {
   private readonly onFailure: (error: unknown) => void;
   private readonly isDiskOk: () => boolean;
   private readonly waiting = new Set<Indexable>();
+  /** Segments that callers wait for, and these callers. */
+  private readonly awaited = new Map<Indexable, (() => void)[]>();
   private working: Promise<void> | undefined;
   private pace: Pace | undefined;
   private lastUseMs = Number.NEGATIVE_INFINITY;
@@ -101,9 +103,22 @@ export class NamespaceIndexer {
     this.working ??= this.work();
   }
 
+  /**
+   * Makes this index next, and without rests. Resolves when that was tried, and at once where it can't be: the caller
+   * looks whether the index is there.
+   */
+  async hurry(segment: Indexable): Promise<void> {
+    if (this.stopped || this.roomTimer !== undefined || !this.isDiskOk()) return;
+    const callers = this.awaited.get(segment) ?? [];
+    this.awaited.set(segment, callers);
+    this.want(segment);
+    await new Promise<void>((resolve) => callers.push(resolve));
+  }
+
   /** The segment is about to go. */
   forget(segment: Indexable): void {
     this.waiting.delete(segment);
+    this.release([segment]);
   }
 
   async stop(): Promise<void> {
@@ -112,26 +127,31 @@ export class NamespaceIndexer {
     this.pace?.cancel();
     this.roomTimer?.cancel();
     this.wake();
+    this.release(this.awaited.keys());
     await this.working;
   }
 
   private async work(): Promise<void> {
     await new Promise<void>((resolve) => this.clock.soon(resolve));
     for (let segment = this.takeNewest(); segment !== undefined; segment = this.takeNewest()) {
-      if (this.isDiskOk() && (await this.make(segment))) continue;
+      const isDone = this.isDiskOk() && (await this.make(segment));
+      this.release(isDone ? [segment] : this.awaited.keys());
+      if (isDone) continue;
       if (this.stopped) break;
       this.waiting.add(segment);
       await new Promise<void>((resolve) => {
         this.wake = resolve;
         this.roomTimer = this.clock.after(LIMITS.spaceCheckMs, resolve);
       });
+      this.roomTimer = undefined;
     }
     this.working = undefined;
   }
 
   /** False where it is to be tried again when there is space. */
   private async make(segment: Indexable): Promise<boolean> {
-    this.pace = new Pace(this.clock, () => this.clock.nowMs() - this.lastUseMs < BUSY_MS, this.isDiskOk);
+    const isBusy = (): boolean => this.awaited.size === 0 && this.clock.nowMs() - this.lastUseMs < BUSY_MS;
+    this.pace = new Pace(this.clock, isBusy, this.isDiskOk);
     try {
       await segment.ensureIndex(this.pace);
     } catch (error) {
@@ -142,8 +162,16 @@ export class NamespaceIndexer {
     return true;
   }
 
+  private release(segments: Iterable<Indexable>): void {
+    for (const segment of segments) {
+      for (const resolve of this.awaited.get(segment) ?? []) resolve();
+      this.awaited.delete(segment);
+    }
+  }
+
+  /** Those that callers wait for come first. */
   private takeNewest(): Indexable | undefined {
-    const newest = [...this.waiting].at(-1);
+    const [newest = [...this.waiting].at(-1)] = this.awaited.keys();
     if (newest !== undefined) this.waiting.delete(newest);
     return newest;
   }

@@ -102,3 +102,36 @@ test('while records are read or written, an index is made slowly: it rests longe
     assert.equal(rested, true);
   }
 });
+
+test('an index that a caller waits for is made first, and without rests on a busy node', async (t) => {
+  const made: string[] = [];
+  const { indexer, disk, settled, later } = indexing(t);
+  const segment = (name: string) => ({
+    async ensureIndex(pace: Pace): Promise<void> {
+      await pace.rest();
+      made.push(name);
+    },
+  });
+  disk.isDiskOk = true;
+  indexer.noteUse();
+  void indexer.hurry(segment('awaited')).then(() => made.push('told'));
+  indexer.want(segment('newer'));
+  await settled();
+  assert.deepEqual(made, ['awaited', 'told']);
+  await later();
+  assert.equal(made.at(-1), 'newer');
+});
+
+test('nobody waits for an index while the disk is short of space, or once the indexer has stopped', async (t) => {
+  const { indexer, disk, segment, settled } = indexing(t);
+  await indexer.hurry(segment);
+  disk.isDiskOk = true;
+  const waiting = indexer.hurry(segment);
+  disk.isDiskOk = false;
+  await settled();
+  await waiting;
+  await indexer.stop();
+  disk.isDiskOk = true;
+  await indexer.hurry(segment);
+  assert.equal(segment.begun, 0);
+});

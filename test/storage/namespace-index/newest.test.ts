@@ -75,6 +75,19 @@ test('without an index the names of a batch are held against a pattern in as man
   await node.close();
 });
 
+test('the index of a large segment is waited for, and its records are not gone through', async (t) => {
+  const data = new Uint8Array(400);
+  const batch = (at: number) => [
+    { events: Array.from({ length: 500 }, (_, n) => ({ namespace: `/${at}/${n}`, data })) },
+  ];
+  const node = await filled(t, sealAll(Array.from({ length: 40 }, (_, at) => batch(at))));
+  const turns = { isDue: true, next: () => assert.fail('records are gone through') };
+  const wanted = compileNamespaces({ globs: ['/0/7'] });
+  const newest = await node.storage.group(GROUP).newest(wanted, 0, lastSealed(node), turns);
+  assert.equal(newest?.id.counter, 8);
+  await node.close();
+});
+
 test('of a deep name a filter holds the first paths, and finds it by them', () => {
   const deep = (first: string): string => `/${first}${'/a'.repeat(500)}`;
   const names = Array.from({ length: 1000 }, (_, n) => deep(String(n))).sort();
