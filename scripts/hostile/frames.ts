@@ -74,7 +74,7 @@ export class RawConnection {
   readonly socket: Socket;
   private readonly closed: Promise<unknown>;
 
-  constructor(attack: Attack, port = attack.port) {
+  constructor(attack: Pick<Attack, 'port' | 'signal'>, port = attack.port) {
     this.socket = connect({ host: '127.0.0.1', port, signal: attack.signal });
     // The node may end it, and so may the end of the attack.
     this.socket.on('error', () => undefined);

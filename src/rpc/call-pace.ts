@@ -21,6 +21,11 @@ export class CallPace {
       step();
       return;
     }
+    this.enqueue(connection, step);
+  }
+
+  /** Never at once: for a step that only sets work going, of which thousands would seem to take no time. */
+  enqueue(connection: object, step: () => void): void {
     const queue = this.waiting.get(connection) ?? new BoundedQueue(LIMITS.waitingCalls);
     this.waiting.set(connection, queue);
     if (queue.push(step)) setImmediate(this.next);
@@ -32,7 +37,7 @@ export class CallPace {
    * others while there is time: messages that are taken in together share an entry of the log.
    */
   turnOf(connection: object): Promise<void> | undefined {
-    return this.hasTime() ? undefined : new Promise((resolve) => this.run(connection, resolve));
+    return this.hasTime() ? undefined : new Promise((resolve) => this.enqueue(connection, resolve));
   }
 
   /** One of these runs for each that waits, with the promises that it sets going. */

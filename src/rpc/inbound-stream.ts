@@ -149,8 +149,13 @@ export class InboundStream extends EventEmitter implements Evictable {
     this.stream.respond(withCode(named), options);
   }
 
+  /** The writes of a broken connection all end at once, and grpc-js ends each call on hearing of that. */
   write(chunk: Buffer, written: (error?: Error | null) => void): boolean {
-    return this.stream.write(chunk, written);
+    const { pace, connection } = this.options;
+    return this.stream.write(chunk, (error) => {
+      if (this.destroyed || this.closed) pace.enqueue(connection, () => written(error));
+      else written(error);
+    });
   }
 
   end(): void {
@@ -374,7 +379,11 @@ export class InboundStream extends EventEmitter implements Evictable {
   private onClose(): void {
     this.dropAll();
     this.state = 'closed';
-    this.options.pace.run(this.options.connection, () => this.emit('close'));
+    const { pace, connection, responseStream } = this.options;
+    const tell = (): boolean => this.emit('close');
+    // Calls that last end by the thousand, with their connection.
+    if (responseStream) pace.enqueue(connection, tell);
+    else pace.run(connection, tell);
   }
 }
 

@@ -3,9 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { RawConnection, readCall } from '../../scripts/hostile/frames.js';
 import { CallPace } from '../../src/rpc/call-pace.js';
 import { proto } from '../../src/wire/index.js';
-import { framed, produceRequest, startFixture } from './rpc-fixture.js';
+import { until } from '../support/until.js';
+import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
 /** Longer than calls may take of a turn. */
 const LONG_MS = 8;
@@ -97,3 +99,29 @@ test('the messages of one packet are taken in over many turns, in order, and the
   );
   assert.ok(seen.indexOf('others') < seen.indexOf('3'), `others have their turn in between: ${seen}`);
 });
+
+for (const stalls of [false, true])
+  test(`the calls of a connection that breaks end over many turns: its ${stalls ? 'socket' : 'window'} is full`, async (context) => {
+    const seen: string[] = [];
+    const calls = 12;
+    let begun = 0;
+    const { address } = await startFixture(context, {
+      read: async (_request, stream, { signal }) => {
+        for (let sent = 0; sent < 3; sent++) void stream.send(readResponse(new Uint8Array(stalls ? 700_000 : 100_000)));
+        begun++;
+        await once(signal, 'abort');
+        seen.push('ended');
+        setImmediate(() => seen.push('others'));
+        workFor(LONG_MS);
+      },
+    });
+    const over = new AbortController();
+    context.after(() => over.abort());
+    const connection = new RawConnection({ port: Number(address.split(':')[1]), signal: over.signal });
+    await connection.greet(stalls);
+    for (let call = 0; call < calls; call++) await connection.send(readCall(2 * call + 1, {}));
+    await until('all have sent', () => begun === calls);
+    over.abort();
+    await until('all have ended', () => seen.length === 2 * calls);
+    assert.ok(seen.indexOf('others') < calls / 2, `others have their turn in between: ${seen}`);
+  });
