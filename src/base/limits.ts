@@ -161,6 +161,8 @@ export const LIMITS = {
   readRecordsBytes: 48 * MiB,
   /** What one read takes of that until it is known how large the records are: so few go on at once. */
   readReservationBytes: 8 * MiB,
+  /** Readers by a glob ask the index ahead only while no more of them than this catch up. */
+  readersLookingAhead: 4,
   /** A reader that takes nothing for so long gives up the records that it holds, and reads them again. */
   readStallMs: 250,
   /** Responses that were encoded for one call and not yet taken by its connection … */

@@ -37,7 +37,7 @@ export class ReadSession {
     this.sink = sink;
     this.reader = reader;
     this.tails = tails;
-    this.matching = stream.byNamespace(reader).matching(plan.filter.namespaces);
+    this.matching = stream.byNamespace(reader).matching(plan.filter.namespaces, () => reader.mayLookAhead);
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
   }
 
@@ -65,7 +65,7 @@ export class ReadSession {
   private async send(range: ReadRange): Promise<void> {
     const { plan } = this;
     if (plan.backwards) return await this.sendBackwards(range);
-    const next = await this.sendThrough(range, range.first, range.last);
+    const next = await this.reader.catchUp(() => this.sendThrough(range, range.first, range.last));
     if (!plan.tail || this.chunks.isDone) return;
     const follow = async (listener?: Listener): Promise<void> => {
       await this.sink.send({ kind: 'caught-up' });

@@ -28,6 +28,8 @@ export class Reading {
   readonly records: Allowance;
   /** Lists of namespaces and traces that are being made. */
   readonly lists: Allowance;
+  /** Readers that go through what was there when they began. */
+  catchingUp = 0;
   private open = 0;
 
   constructor(newAllowance: NewAllowance) {
@@ -73,6 +75,7 @@ export class Reader implements Turns {
   private readonly reading: Reading;
   /** Its part of the memory for records. */
   private heldBytes = 0;
+  private isCatchingUp = false;
 
   constructor(reading: Reading, signal: AbortSignal) {
     this.reading = reading;
@@ -90,6 +93,26 @@ export class Reader implements Turns {
 
   requireThere(): void {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader is gone');
+  }
+
+  /**
+   * What is read ahead lies outside of the memory for records, and its files are read by the threads that sync the log:
+   * thousands of readers would keep every producer waiting.
+   */
+  get mayLookAhead(): boolean {
+    return this.isCatchingUp && this.reading.catchingUp <= LIMITS.readersLookingAhead;
+  }
+
+  /** Runs the part of a read that goes through what is there already. */
+  async catchUp<Result>(read: () => Promise<Result>): Promise<Result> {
+    this.isCatchingUp = true;
+    this.reading.catchingUp++;
+    try {
+      return await read();
+    } finally {
+      this.isCatchingUp = false;
+      this.reading.catchingUp--;
+    }
   }
 
   /** Runs one read of records with as much memory as it may need; {@link hold} says what it did. */

@@ -117,7 +117,7 @@ class GlobTail {
   }
 
   private async followAt(stream: Stream, host: SimulatedHost, signal: AbortSignal): Promise<void> {
-    const reads = stream.byNamespace().matching(this.glob);
+    const reads = stream.byNamespace().matching(this.glob, () => true);
     while (!signal.aborted) {
       await stream.arrivals.reached(this.next, signal);
       if (signal.aborted) return;

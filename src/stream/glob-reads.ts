@@ -9,21 +9,21 @@ interface Ahead {
 }
 
 /**
- * One reader's way through a log for what matches a glob: by the index where there is one, else by the records. Where
- * it `looksAhead`, the index is asked for the next step, too, from the second one on, while the reader still takes this
- * one: its reader has the memory for both.
+ * One reader's way through a log for what matches a glob: by the index where there is one, else by the records. While
+ * it `mayLookAhead`, the index is asked for the next step, too, from the second one on, while the reader still takes this
+ * one.
  */
 export class GlobReads {
   private readonly log: CommittedLog;
   private readonly search: GlobSearch;
-  private readonly looksAhead: boolean;
+  private readonly mayLookAhead: () => boolean;
   private expected: LogIndex | undefined;
   private ahead: Ahead | undefined;
 
-  constructor(log: CommittedLog, search: GlobSearch, { looksAhead = false } = {}) {
+  constructor(log: CommittedLog, search: GlobSearch, mayLookAhead = () => false) {
     this.log = log;
     this.search = search;
-    this.looksAhead = looksAhead;
+    this.mayLookAhead = mayLookAhead;
   }
 
   /**
@@ -43,7 +43,7 @@ export class GlobReads {
         `and the index answered through ${found.through}`,
     );
     const behind = logIndex(found.through + 1);
-    if (this.looksAhead && from === this.expected && behind <= through) this.lookAhead(behind, through);
+    if (from === this.expected && behind <= through && this.mayLookAhead()) this.lookAhead(behind, through);
     this.expected = behind;
     return found;
   }

@@ -57,7 +57,7 @@ export interface OpenedProducer {
 /** What a stream's committed records hold, by namespace. */
 export interface NamespaceReads {
   /** A way through the log for one reader. */
-  matching(namespaces: NamespaceFilter): GlobReads;
+  matching(namespaces: NamespaceFilter, mayLookAhead: () => boolean): GlobReads;
   /** Ascending by bytes. */
   list(listing: NamespaceListing): AsyncGenerator<NamespaceCount>;
 }
@@ -247,7 +247,7 @@ export class Stream {
   byNamespace(turns: Turns = UNDIVIDED): NamespaceReads {
     const { group, stored } = this.options;
     return {
-      matching: (namespaces) => new GlobReads(group, stored.search(namespaces, turns), { looksAhead: true }),
+      matching: (namespaces, mayLookAhead) => new GlobReads(group, stored.search(namespaces, turns), mayLookAhead),
       list: (listing) => listNamespaces(this, stored, listing, turns),
     };
   }

@@ -24,7 +24,7 @@ function searched() {
       ).finally(() => running--);
     },
   };
-  const reads = new GlobReads(log, search, { looksAhead: true });
+  const reads = new GlobReads(log, search, () => true);
   return { reads, steps, log, step: (at: number): Step => present(steps[at], `step ${at}`) };
 }
 
