@@ -10,8 +10,8 @@ interface Ahead {
 
 /**
  * One reader's way through a log for what matches a glob: by the index where there is one, else by the records. While
- * it `mayLookAhead`, the index is asked for the next step, too, from the second one on, while the reader still takes this
- * one.
+ * it `mayLookAhead`, the index is asked for the next step, too, from the second one on, while the reader still takes
+ * this one.
  */
 export class GlobReads {
   private readonly log: CommittedLog;

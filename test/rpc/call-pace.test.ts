@@ -101,7 +101,7 @@ test('the messages of one packet are taken in over many turns, in order, and the
 });
 
 for (const stalls of [false, true])
-  test(`the calls of a connection that breaks end over many turns: its ${stalls ? 'socket' : 'window'} is full`, async (context) => {
+  test(`the calls of a broken connection end in turns, its ${stalls ? 'socket' : 'window'} full`, async (context) => {
     const seen: string[] = [];
     const calls = 12;
     let begun = 0;

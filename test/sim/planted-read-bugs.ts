@@ -34,8 +34,8 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
           byNamespace: () => {
             const reads = byNamespace();
             const matching = reads.matching.bind(reads);
-            reads.matching = (glob) => {
-              const way = matching(glob);
+            reads.matching = (...asked) => {
+              const way = matching(...asked);
               const next = way.next.bind(way);
               way.next = async (from, to) =>
                 from > stream.state.appliedIndex

@@ -18,7 +18,7 @@ export class Handling<Out, In> {
   private readonly options: HandlingOptions<Out, In>;
   private busy = 0;
   private readonly waiting: (() => void)[] = [];
-  /** The last acknowledgements that travel together. They share one wait: one for each costs more than all else here. */
+  /** The last acknowledgements that travel together. They share one wait, which costs more than all else here. */
   private acknowledging: { readonly confirmed: Promise<void>; readonly deliveries: Delivery<Out, In>[] } | undefined;
 
   constructor(options: HandlingOptions<Out, In>) {
