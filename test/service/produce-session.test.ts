@@ -84,7 +84,13 @@ test('a producer that no leader served is told when there is one, and to open an
     assert.deepEqual(told(), ['NO_LEADER']);
     await cluster.elect(1);
     assert.deepEqual(stream.answers.slice(1), [
-      { kind: 'leader', actor: 1, address: 'node1:3000', members: ['node1:3000', 'node2:3000', 'node3:3000'] },
+      {
+        kind: 'leader',
+        actor: 1,
+        address: 'node1:3000',
+        members: ['node1:3000', 'node2:3000', 'node3:3000'],
+        isThisNode: false,
+      },
     ]);
   }));
 
