@@ -143,6 +143,10 @@ export class LinkKeeper {
   silent({ address }: ProduceLink): void {
     this.answerTimeout.gaveUpAfter(this.overdueMs);
     this.avoid(address);
+    // A follower may have waited for the very leader that the client was about to go over to.
+    if (this.state.name !== 'draining') return;
+    this.state.next?.close();
+    this.state = { ...this.state, next: undefined };
   }
 
   /** The current link is of no use any more. `answers`: its node is up even so. */

@@ -1,4 +1,4 @@
-/** A producer that follows no leader stays with its node, unless that is cut off from the others. */
+/** Where a producer goes when a leader is cut off from the other nodes, and where it stays. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -36,4 +36,14 @@ test('where no node knows a leader, the producer is back with its own when one i
     };
   const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
   assert.equal(receipt.eventId.actor, 1);
+});
+
+test('a producer does not go over to the leader that its silent follower has waited for', async () => {
+  const { nodes } = await cluster(3);
+  const [follower, leader] = nodes;
+  assert.ok(follower !== undefined && leader !== undefined);
+  follower.leader = { actorId: 2, address: leader.address, members: [] };
+  for (const node of [follower, leader]) node.onBatch = () => 'ignore';
+  assert.equal((await clientOf(nodes).produce({ namespace: '/a' })).eventId.actor, 3);
+  assert.equal(leader.received.length, 0);
 });
