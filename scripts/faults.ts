@@ -23,6 +23,8 @@
  *
  * streams  200 streams are made, written, read and deleted through ROUNDS kills of random nodes (default 50)
  *
+ * growth  a cluster grows from 1 to 3, 5 and 7 nodes and back while ROUNDS streams (default 100) take events
+ *
  * group  eight members of a group answer each of ROUNDS events (default a million) with one event while members and
  * leaders are killed; each has one answer at the end
  *
@@ -42,6 +44,7 @@ import { flotilla } from '../test/support/command-process.js';
 import { RecordedProducers } from '../test/support/recorded-producers.js';
 import { until } from '../test/support/until.js';
 import { groupWork, stoppedMember } from './faults/group-work.js';
+import { growth } from './faults/growth.js';
 import { leaderOutages } from './faults/leader-outages.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
@@ -70,6 +73,7 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   pause: async (all, rounds) => await settle(await pauses(all, rounds, print)),
   leader: (_, rounds) => leaderOutages(rounds, print),
   streams: (all, rounds) => streamLives(all, rounds, print),
+  growth: (_, streams) => growth(streams, print),
   group: (all, events) => groupWork(all, events, print),
   member: (all, seconds) => stoppedMember(all, seconds, print),
 };
@@ -78,6 +82,7 @@ const ROUNDS: Readonly<Record<string, number>> = {
   pause: 40,
   leader: 3,
   streams: 50,
+  growth: 100,
   group: 1_000_000,
   member: 300,
 };

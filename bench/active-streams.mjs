@@ -1,0 +1,57 @@
+// Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
+// Three nodes on loopback. So many streams take events at the same time, each from a client of its own, in turn with
+// one stream that takes the same load: batches of 64 KiB, and 2,000 single events in flight. Prints one JSON object
+// for each pair: events a second of all streams together, the ratio to the one stream, and the nodes' processor time.
+import { FlotillaClient } from '../dist/src/client/index.js';
+import { processorTimeUs, startCluster } from './cluster.mjs';
+import { print } from './slices.mjs';
+
+const COUNTS = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [100, 500];
+const SECONDS = Number(process.env.BENCH_SECONDS ?? 5);
+const PAIRS = Number(process.env.BENCH_PAIRS ?? 3);
+const EVENT = { namespace: '/s/a', data: Buffer.alloc(128, 65) };
+
+/** Each stream has at least one call in flight. */
+const LOADS = {
+  'single events': { events: [EVENT], inFlight: 2000 },
+  'batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 8 },
+};
+
+async function measure({ children }, clients, { events, inFlight }) {
+  const [startMs, startUs] = [performance.now(), processorTimeUs(children)];
+  let count = 0;
+  const work = async (_, n) => {
+    while (performance.now() - startMs < SECONDS * 1000) {
+      await clients[n % clients.length].append(events);
+      count += events.length;
+    }
+  };
+  await Promise.all(Array.from({ length: Math.max(inFlight, clients.length) }, work));
+  return {
+    perSecond: Math.round((1000 * count) / (performance.now() - startMs)),
+    nodeUsPerEvent: Number(((processorTimeUs(children) - startUs) / count).toFixed(1)),
+  };
+}
+
+const cluster = await startCluster();
+const alone = new FlotillaClient({ hosts: cluster.hosts });
+const clients = [];
+try {
+  for (const streams of COUNTS) {
+    while (clients.length < streams) {
+      const names = Array.from({ length: Math.min(20, streams - clients.length) }, (_, n) => `s${clients.length + n}`);
+      await Promise.all(names.map((name) => alone.createStream(name)));
+      clients.push(...names.map((stream) => new FlotillaClient({ hosts: cluster.hosts, stream })));
+    }
+    // The first pair warms up.
+    for (const [name, load] of Object.entries(LOADS))
+      for (let pair = 0; pair <= PAIRS; pair++) {
+        const [one, many] = [await measure(cluster, [alone], load), await measure(cluster, clients, load)];
+        if (pair > 0)
+          print({ load: name, streams, ratio: Number((many.perSecond / one.perSecond).toFixed(2)), one, many });
+      }
+  }
+} finally {
+  await Promise.all([alone, ...clients].map((client) => client.close()));
+  await cluster.stop();
+}
