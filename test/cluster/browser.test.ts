@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { withReadyCluster } from '../support/cluster.js';
+import { withCluster } from '../support/cluster.js';
 import type { ClusterNode } from '../support/cluster-node.js';
 import { CommandProcess } from '../support/command-process.js';
 import { blocksOf } from '../support/docs.js';
@@ -22,13 +22,15 @@ const OPTIONS = [
 /** Follows a node in both ways, and tells its own server again and again what it has heard. */
 function pageFor(node: ClusterNode): string {
   return `<!doctype html><script type="module">
-    const heard = { source: [], socket: [] };
+    const heard = { source: [], socket: [], troubles: [] };
+    console.warn = (text) => heard.troubles.push(text);
     const source = new EventSource('http://127.0.0.1:${node.port + 1000}/v1/streams/default/events');
     source.onmessage = ({ data }) => heard.source.push(JSON.parse(data).id);
+    source.onerror = () => source.readyState === EventSource.CLOSED && console.warn('the EventSource has given up');
     ${blocksOf('http.md', node).find(({ language }) => language === 'js')?.text}
     follow(({ id }) => heard.socket.push(id));
     for (;;) {
-      await fetch('/', { method: 'POST', body: JSON.stringify(heard) });
+      await fetch('/', { method: 'POST', body: JSON.stringify(heard) }).catch((error) => console.warn(String(error)));
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   </script>`;
@@ -36,7 +38,7 @@ function pageFor(node: ClusterNode): string {
 
 test('EventSource and WebSocket of a browser hear each event once, though their node is killed', async (context) => {
   let page = '';
-  let heard = { source: [], socket: [] };
+  let heard = { source: [], socket: [], troubles: [] };
   const site = createServer((request, response) => {
     const answer = (body: string): void => {
       if (body !== '') heard = JSON.parse(body);
@@ -48,14 +50,20 @@ test('EventSource and WebSocket of a browser hear each event once, though their 
   context.after(() => site.close());
   const origin = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
 
-  await withReadyCluster({ args: ['--cors-origin', origin] }, async (cluster) => {
-    const node = await cluster.leader();
+  await withCluster({ args: ['--cors-origin', origin] }, async (cluster) => {
+    const node = cluster.node(1);
+    node.start();
     page = pageFor(node);
     const profile = join(cluster.dataDir, '..', 'browser');
     const args = [...OPTIONS, `--user-data-dir=${profile}`, origin];
     const browser = new CommandProcess(process.env['CHROMIUM'] ?? 'chromium', args, {
       env: { XDG_CONFIG_HOME: profile },
     });
+    // The last line of a failure is the one that is shown everywhere.
+    const state = (): string =>
+      `${browser.stderr}\n${heard.source.length} by EventSource, ${heard.socket.length} by WebSocket; ${heard.troubles}`;
+    await until('a node without its cluster has refused the page', () => heard.troubles.length > 0, { state });
+    await cluster.start();
     const client = cluster.client();
     const ids: string[] = [];
     const produce = async (): Promise<void> => {
@@ -63,8 +71,8 @@ test('EventSource and WebSocket of a browser hear each event once, though their 
     };
     const hearsAll = async (): Promise<void> => {
       const hasAll = (): boolean => Math.min(heard.source.length, heard.socket.length) >= ids.length;
-      await until('the page has heard all events', hasAll, { state: () => JSON.stringify(heard) + browser.stderr });
-      assert.deepEqual(heard, { source: ids, socket: ids });
+      await until('the page has heard all events', hasAll, { state });
+      assert.deepEqual([heard.source, heard.socket], [ids, ids]);
     };
     await produce();
     await hearsAll();
