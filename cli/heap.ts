@@ -44,11 +44,11 @@ function setAfterCollections(choose: () => string): void {
  */
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
-  setAfterCollections(() => {
-    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
-    const mayGrow = young === undefined || young.space_size < 2 * HALF_BYTES;
-    return `--semi-space-growth-factor=${mayGrow ? 2 : 1}`;
-  });
+  setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * HALF_BYTES ? 2 : 1}`);
+}
+
+function youngBytes(): number {
+  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
 }
 
 const LOOK_MS = 8000;
@@ -72,7 +72,7 @@ export function collectAfterBursts(lookMs = LOOK_MS): void {
     const isBusy = processorMs - before.processorMs > BUSY_SHARE * lookMs || bytes - before.bytes > BUSY_BYTES;
     quietLooks = isBusy ? 0 : quietLooks + 1;
     if (COLLECTING_LOOKS.includes(quietLooks) && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX)
-      collectAndCompact();
+      collect();
     before = usage();
   }, lookMs).unref();
 }
@@ -81,6 +81,21 @@ function usage(): { readonly processorMs: number; readonly bytes: number } {
   const { user, system } = process.cpuUsage();
   const { total_heap_size: heapBytes, external_memory: otherBytes } = getHeapStatistics();
   return { processorMs: (user + system) / 1000, bytes: heapBytes + otherBytes };
+}
+
+/** Observers hear of collections only between turns: in one long turn the young generation may double several times. */
+function collect(): void {
+  if (youngBytes() > 3 * HALF_BYTES && process.features.inspector) void collectAndShrink();
+  else collectAndCompact();
+}
+
+/** Only the inspector can ask for a collection that shrinks the young generation. It takes twice as long. */
+async function collectAndShrink(): Promise<void> {
+  const { Session } = await import('node:inspector');
+  const session = new Session();
+  session.connect();
+  // To disconnect while the inspector is still answering would never return.
+  session.post('HeapProfiler.collectGarbage', () => setImmediate(() => session.disconnect()));
 }
 
 /** Without compaction the few objects that outlive a burst keep all of its pages. */

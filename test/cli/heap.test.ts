@@ -22,9 +22,11 @@ it('leaves the size that the process was started with', async () => {
   assert.equal(chosen > 9 && chosen <= 17, true, `${chosen} MiB`);
 });
 
-it('gives back the memory of a burst once the process is quiet', async () => {
-  const fixture = fileURLToPath(new URL('../support/burst-fixture.ts', import.meta.url));
-  const options = ['--no-memory-reducer', '--max-semi-space-size=4', '--import', 'tsx'];
-  const { stdout } = await promisify(execFile)(process.execPath, [...options, fixture]);
-  assert.equal(stdout, '1000');
-});
+for (const halfMiB of [4, 16]) {
+  it(`gives back the memory of a burst once the process is quiet, with halves of ${halfMiB} MiB`, async () => {
+    const fixture = fileURLToPath(new URL('../support/burst-fixture.ts', import.meta.url));
+    const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`, '--import', 'tsx'];
+    const { stdout } = await promisify(execFile)(process.execPath, [...options, fixture]);
+    assert.equal(stdout, '1000');
+  });
+}
