@@ -32,7 +32,8 @@ const WORKERS = 4;
 const FILLER = { namespace: '/w/filler', data: 'x'.repeat(60_000) };
 /** Longer than any disk here takes for what one event needs, and shorter than any client's patience. */
 const ANSWER_MS = 20_000;
-/** An hour of this is a log of gigabytes. */
+/** Producers pause so that a run of any length stays below this on each node. */
+const LOG_BYTES = 3e9;
 const WHOLE_READ_MS = 600_000;
 const RECEIPTS = 12;
 const HELD_MS = 700;
@@ -113,13 +114,12 @@ export async function slowSync(cluster: Cluster, rounds: number, print: Print): 
   await cluster.start();
   await receiptsAwaitTheSecondSync(cluster, print);
   const client = cluster.client({ timeoutMs: 30_000 });
-  const producers = NAMES.map(
-    (name) =>
-      new RecordedProducers((event) => client.append([event, FILLER]), {
-        workers: WORKERS,
-        name: `w/plain/${name}`,
-      }),
-  );
+  const periodMs = (rounds * ROUND_MS * NAMES.length * WORKERS * FILLER.data.length) / LOG_BYTES;
+  const append: ConstructorParameters<typeof RecordedProducers>[0] = async (event) => {
+    const [receipt] = await Promise.all([client.append([event, FILLER]), sleep(periodMs)]);
+    return receipt;
+  };
+  const producers = NAMES.map((name) => new RecordedProducers(append, { workers: WORKERS, name: `w/plain/${name}` }));
   const tails = cluster.nodes.map((node) => new GlobTail(cluster, node));
   for (let round = 1; round <= rounds; round++) {
     const delayMs = DELAYS_MS[(round - 1) % DELAYS_MS.length] ?? 0;
