@@ -119,4 +119,6 @@ export const TIME_LIMITS = {
   groupPositionMs: 1_000,
   /** The first pull of a group that lags waits at least so long for its events: they have to be read first. */
   firstPullMs: 2_000,
+  /** A trace takes a multiple of this for a caller that may not see all events. */
+  traceStepMs: 200,
 } as const;

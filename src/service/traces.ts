@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Caller, type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.js';
 import { type Event, formatEventId } from '../event/index.js';
 import type { Stream } from '../stream/index.js';
@@ -56,7 +57,8 @@ export class TraceUseCases {
       await reading.lists.take(1, signal);
       try {
         const trace = { event, maxDepth, stream, reader, scope };
-        yield* limited(request.up === true ? upwards(trace) : downwards(trace, through), limit);
+        const parts = limited(request.up === true ? upwards(trace) : downwards(trace, through), limit);
+        yield* scope === undefined ? parts : inTimeSteps(parts);
       } finally {
         reading.lists.give(1);
       }
@@ -136,6 +138,28 @@ async function* limited(
     yield { events: truncated ? page.slice(0, end) : page, truncated };
     if (truncated) return;
   }
+}
+
+/**
+ * A trace takes longer where it passes events that its caller may not see. So parts are held back, and leave after a
+ * whole number of equal steps of time (bucketing: Köpf and Dürmuth 2009).
+ */
+async function* inTimeSteps(parts: AsyncIterable<TracePart>): AsyncGenerator<TracePart, void, undefined> {
+  const held: TracePart[] = [];
+  let textLength = 0;
+  let beganMs = performance.now();
+  const stepEnded = (): Promise<void> =>
+    sleep(LIMITS.traceStepMs - ((performance.now() - beganMs) % LIMITS.traceStepMs));
+  for await (const part of parts) {
+    held.push(part);
+    for (const { namespace, type = '' } of part.events) textLength += namespace.length + type.length;
+    if (textLength < LIMITS.heldTraceLength) continue;
+    await stepEnded();
+    yield* held.splice(0);
+    [textLength, beganMs] = [0, performance.now()];
+  }
+  await stepEnded();
+  yield* held;
 }
 
 /** Without the data, which may be large: they are views of what was read. */

@@ -1,7 +1,7 @@
 /** What events caused, and what caused them, by what their producers said. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS } from '../../src/base/index.js';
+import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
 import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/traces.js';
@@ -33,7 +33,11 @@ interface Answer {
   readonly truncated: boolean;
 }
 
-async function traceOf(cluster: TestCluster, request: Partial<TraceRequest>): Promise<Answer> {
+async function traceOf(
+  cluster: TestCluster,
+  request: Partial<TraceRequest>,
+  caller = unrestricted('test'),
+): Promise<Answer> {
   const stream = cluster.stream(1);
   const streams = {
     find: () => stream,
@@ -45,7 +49,7 @@ async function traceOf(cluster: TestCluster, request: Partial<TraceRequest>): Pr
   const events: string[] = [];
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };
-  for await (const part of traces.trace(unrestricted('test'), asked, new AbortController().signal)) {
+  for await (const part of traces.trace(caller, asked, new AbortController().signal)) {
     assert.ok(!truncated, 'nothing comes behind the part that says that there is more');
     events.push(...part.events.map(({ id, depth }) => `${id.counter}:${depth}`));
     truncated = part.truncated;
@@ -128,4 +132,15 @@ test('a wrong request is refused by the name of its field', async () => {
     [{ incarnation: 'f'.repeat(32) }, 'POSITION_MISMATCH', /^incarnation: /],
   ];
   for (const [request, code, message] of refusals) await assert.rejects(traceOf(cluster, request), { code, message });
+});
+
+test('a caller that may not see all events gets the same trace of its own, and never within the first step', async () => {
+  const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
+  // The second one is more than is held back at a time.
+  for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(3000).fill(1)], 't'.repeat(200))]) {
+    const beganMs = performance.now();
+    const answer = await traceOf(cluster, {}, limited);
+    assert.ok(performance.now() - beganMs > LIMITS.traceStepMs / 2);
+    assert.deepEqual(answer, await traceOf(cluster, {}));
+  }
 });
