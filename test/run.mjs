@@ -78,7 +78,7 @@ async function runAll(files, gathered, folder) {
   const together = gathered
     ? [...gather(folder, 'slow', slow), ...gather(folder, 'quick', others.filter(isQuick))]
     : others;
-  const outcome = { passed: 0, failed: 0, empty: [], withTests: new Set() };
+  const outcome = { passed: 0, failures: [], empty: [], withTests: new Set() };
   const reporter = new Spec();
   const shown = Readable.from(
     events(
@@ -93,11 +93,13 @@ async function runAll(files, gathered, folder) {
     ),
   ).compose(reporter);
   for await (const chunk of shown) process.stdout.write(chunk);
+  // Some of those who run tests keep only the end of the output, which may be the long report of one failure.
+  for (const failure of outcome.failures) fail(failure);
   const silent = (gathered ? [...others, ...alone] : []).filter((file) => !outcome.withTests.has(join(ROOT, file)));
   const empty = [...outcome.empty, ...silent];
   if (empty.length > 0 && !stop.signal.aborted) return fail(`no test ran in ${empty.join(', ')}`);
-  if (outcome.failed > 0 || stop.signal.aborted) process.exitCode ||= 1;
-  if (outcome.passed + outcome.failed === 0) fail('no test ran');
+  if (stop.signal.aborted) process.exitCode ||= 1;
+  if (outcome.passed + outcome.failures.length === 0) fail('no test ran');
 }
 
 /** The events of all phases as one run, with one summary at the end: the sum of theirs. */
@@ -132,9 +134,16 @@ function count(event, outcome) {
   const { name, nesting, file } = event.data;
   const isFile = nesting === 0 && existsSync(resolve(name)) && /\.test\.m?[jt]s$/.test(name);
   if (!isFile) outcome.withTests.add(file);
-  if (event.type === 'test:fail') outcome.failed++;
+  if (event.type === 'test:fail') outcome.failures.push(failureIn(event.data));
   else if (!isFile) outcome.passed++;
   else if (name.endsWith('.ts')) outcome.empty.push(relative(ROOT, name));
+}
+
+/** One line: the test, and the first and the last line of what went wrong. */
+function failureIn({ name, details: { error } }) {
+  const lines = String(error?.message).trim().split('\n');
+  const ends = [...new Set([lines[0], lines.at(-1)])].map((line) => line.slice(0, 200));
+  return `failed: ${name}: ${ends.join(' … ')}${error?.signal ? ` (${error.signal})` : ''}`;
 }
 
 function summaryFigure(event) {
@@ -193,7 +202,7 @@ function testFiles(folder) {
 
 function fail(message) {
   process.stderr.write(`test: ${message}\n`);
-  process.exitCode = 1;
+  process.exitCode ||= 1;
 }
 
 /** A signal, or the end of the npm that started us, ends the files under way too. */

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { afterEach, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { LIMITS } from '../../src/base/index.js';
 import { type Event, FlotillaClient, type FlotillaError } from '../../src/client/index.js';
 import { packBody } from '../../src/wire/index.js';
+import { collect } from '../support/collect.js';
 import { FakeLog, FakeNode } from '../support/fake-node.js';
 import { held, untilReleased } from '../support/held.js';
 import { surviveOutages } from '../support/outages.js';
@@ -129,8 +128,6 @@ const BATCHES = 5000;
 const BATCH_LEFT_BYTES_MAX = 48;
 
 test('tens of thousands of batches of one producer leave no memory that grows', async () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
   const node = await startNode(0);
   const client = new FlotillaClient({ hosts: node.address });
   cleanups.push(() => client.close());
@@ -163,8 +160,6 @@ test('tens of thousands of batches of one producer leave no memory that grows', 
 });
 
 test('hundreds of each kind of call leave no handle, and no memory that grows', async () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
   const node = await startNode(8);
   node.batchesPerMessage = 1;
   const lasting = new FlotillaClient({ hosts: node.address });

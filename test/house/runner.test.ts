@@ -28,6 +28,7 @@ test('one failing test fails the run, and the output ends with the summary of al
   const { code, output } = await run(house);
   assert.equal(code, 1);
   assert.match(output, /tests 2\n.*suites 0\n.*pass 1\n.*fail 1\n/);
+  assert.match(output, /test: failed: fails: on purpose\n/);
   assert.equal(output.match(/duration_ms/g)?.length, 1, output);
 });
 

@@ -2,15 +2,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type TcpSocketConnectOpts } from 'node:net';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { LIMITS } from '../../src/base/index.js';
 import { Dialling } from '../../src/rpc/dialling.js';
+import { collect } from '../support/collect.js';
 import { freePorts } from '../support/free-ports.js';
 
 test('a channel that dials for long while its peer is away keeps only the newest sockets', async () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
   const [port = 0] = await freePorts(1);
   const dialling = new Dialling();
   const address = dialling.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;

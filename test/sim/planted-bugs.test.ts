@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { afterEach, test } from 'node:test';
 import { runSeed, SimulationFailure } from '../../src/sim/index.js';
+import { collect } from '../support/collect.js';
 import type { Planted } from './planted-bug.js';
 import { PLANTED_BUGS } from './planted-bugs.js';
 
@@ -19,6 +20,10 @@ async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise
   }
   return undefined;
 }
+
+// A process that ends while V8 compiles in the background never exits if the compiler needs a collection
+// (nodejs/node#54918). Planted code is compiled until the very end, and the heap is full of finished simulations.
+afterEach(() => collect());
 
 for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
   test(`planted: ${name}`, async (context) => {

@@ -187,10 +187,10 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_PRODUCER_BUGS,
   ...PLANTED_READ_BUGS,
   /** Ids that everybody may know are taken for a proof. */
-  'an outsider passes for a member': { foundWith: 3, bug: { letsOutsidersIn: true } },
+  'an outsider passes for a member': { foundWith: 8, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */
   'a leader gives up events by its own clock': {
-    foundWith: 301,
+    foundWith: 24,
     bug: {
       started(stream) {
         stream.group.time.reachedMs = () => utcMsOf(stream);

@@ -55,7 +55,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A new leader goes by the producers as it knows them, and has not applied all that is in its log. */
   'a new leader decides before its no-op is applied': {
-    foundWith: 65,
+    foundWith: 107,
     bug: {
       started(stream) {
         const queue = queueOf(stream);

@@ -13,7 +13,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
    * what lies behind it, answered "nothing, up to my end", and the reader went round for ever.
    */
   'the index of a sealed segment answers for what is not stored yet': {
-    foundWith: 1,
+    foundWith: 14,
     steps: 20_000,
     bug: {
       started(_, storage) {
@@ -26,7 +26,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** The same, where nothing but the reader itself can notice. */
   'a search goes back': {
-    foundWith: 1,
+    foundWith: 6,
     bug: {
       started(stream) {
         const byNamespace = stream.byNamespace.bind(stream);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapCodeStatistics } from 'node:v8';
 import { FlotillaClient } from '../../src/client/index.js';
+import { collect } from './collect.js';
 import { FakeLog, FakeNode } from './fake-node.js';
 import { held, untilReleased } from './held.js';
 import { LinkProxy } from './link-proxy.js';
@@ -74,8 +74,6 @@ class Host {
  * heap grew in the second half.
  */
 export async function surviveOutages(count: number): Promise<number> {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
   const log = new FakeLog();
   const hosts = [await Host.start(1, log), await Host.start(2, log)];
   const before = held();
