@@ -3,6 +3,7 @@
 // million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
 // on condition that their namespace was never used, take turns. It prints appends a second, latency and the processor
 // time that the nodes take for one, and then the medians of the ratios. One JSON object a line.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print, quantile } from './slices.mjs';
@@ -13,6 +14,8 @@ const NAMESPACES = EVENTS / 10;
 const BATCH_EVENTS = 4000;
 const IN_FLIGHT = 64;
 const SLICE_MS = 1000;
+/** Nodes that take no more of the processors in five seconds have nothing to do. */
+const IDLE_US = 400_000;
 const data = Buffer.alloc(128, 65);
 
 async function fill(client) {
@@ -30,6 +33,14 @@ async function fill(client) {
     }),
   );
   print({ events: sent, namespaces: NAMESPACES, fillSeconds: Math.round((performance.now() - startMs) / 1000) });
+}
+
+/** Waits until the nodes have made their indexes, which would take the processors from both kinds of appends. */
+async function indexed(children) {
+  const startMs = performance.now();
+  for (let beforeUs = 0; processorTimeUs(children) - beforeUs > IDLE_US; await sleep(5000))
+    beforeUs = processorTimeUs(children);
+  print({ indexSeconds: Math.round((performance.now() - startMs) / 1000) });
 }
 
 let used = 0;
@@ -60,6 +71,7 @@ const cluster = await startCluster({ portBase: 7900 });
 try {
   const client = new FlotillaClient({ hosts: cluster.hosts, timeoutMs: 600_000 });
   await fill(client);
+  await indexed(cluster.children);
   const measured = { plain: [], conditional: [] };
   // The first conditional append reads what no index covers yet.
   const firstMs = performance.now();

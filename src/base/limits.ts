@@ -17,7 +17,7 @@ export const LIMITS = {
   /** Terms of one filter, and all of them together. */
   filterTerms: 32,
   filterBytes: 8 * KiB,
-  /** What a node keeps in memory of its namespace indexes: two bytes a namespace and segment. */
+  /** What a node keeps in memory of its namespace indexes: three bytes a namespace and segment. */
   nameFilterBytes: 64 * MiB,
   /** Paths that a namespace is below, by which it is found. */
   indexedPaths: 16,

@@ -41,9 +41,11 @@ export const DEFAULT_GLOB = '/**/*';
 
 /** Compiles a pattern. INVALID_ARGUMENT names `field` and the character, counted from 1, that is wrong. */
 export function compileGlob(pattern: string, field = 'glob'): Glob {
-  const tokens = parseGlob(pattern, field);
+  checkText(pattern, field);
+  // Most patterns of conditions are plain names, and there is one for each append.
+  const tokens = isLiteralGlob(pattern) ? [] : parseGlob(pattern, field);
   const literals = tokens.findIndex(({ kind }) => kind !== 'literal');
-  const prefix = textOf(literals === -1 ? tokens : tokens.slice(0, literals));
+  const prefix = literals === -1 ? pattern : textOf(tokens.slice(0, literals));
   const isAnythingBelow =
     literals === tokens.length - 2 && tokens.at(-2)?.kind === 'recursive' && tokens.at(-1)?.kind === 'star';
   const everything = isAnythingBelow && (prefix === '' || prefix === '/') && !pattern.endsWith('**');
@@ -81,7 +83,6 @@ function textOf(literals: readonly GlobToken[]): string {
  * Throws INVALID_ARGUMENT with `field` and the character, counted from 1, that is wrong.
  */
 function parseGlob(pattern: string, field: string): GlobToken[] {
-  checkText(pattern, field);
   const characters = [...pattern];
   const tokens: GlobToken[] = [];
   for (let at = 0; at < characters.length; at++) {
@@ -155,6 +156,11 @@ function parseClass(characters: readonly string[]): GlobToken {
 
 function codePointOf(character: string): number {
   return character.codePointAt(0) ?? 0;
+}
+
+/** Whether no character of a pattern stands for others. */
+export function isLiteralGlob(pattern: string): boolean {
+  return !/[*?[]/.test(pattern);
 }
 
 /** The pattern that matches this text alone: characters that stand for others there are put into brackets. */

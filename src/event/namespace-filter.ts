@@ -1,4 +1,4 @@
-import { compileGlob, DEFAULT_GLOB, type NamespaceFilter } from './glob.js';
+import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
 
 /** Patterns of which a namespace matches one, and others of which it matches none. */
 export interface NamespaceTerms {
@@ -13,32 +13,27 @@ export function compileNamespaces(
   { globs = [], exclude = [], ignoreCase = false }: NamespaceTerms,
   path = '',
 ): NamespaceFilter {
-  const compile = ignoreCase ? compileWithoutCase : compileAsIs;
+  const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
   const wanted = [compile(only, others.length === 0 && path === '' ? 'glob' : `${path}globs[0]`)];
   for (const [at, glob] of others.entries()) wanted.push(compile(glob, `${path}globs[${at + 1}]`));
   const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
-  const prefixes = wanted.flatMap((filter) => filter.prefixes);
+  const prefixes = wanted.map(({ literalPrefix }) => literalPrefix);
   return {
     prefixes: prefixes.filter((prefix, at) => !isCovered(prefix, at, prefixes)),
-    names: wanted.every(({ names }) => names !== undefined) ? wanted.flatMap(({ names = [] }) => names) : undefined,
+    names: wanted.every(({ names }) => names !== undefined) ? prefixes : undefined,
     matches: (namespace) =>
       wanted.some((filter) => filter.matches(namespace)) && !unwanted.some((filter) => filter.matches(namespace)),
   };
 }
 
-function compileAsIs(pattern: string, field: string): NamespaceFilter {
-  const { literalPrefix, names, matches } = compileGlob(pattern, field);
-  return { prefixes: [literalPrefix], names, matches };
-}
-
 /** Compares the lower-case forms of pattern and namespace. */
-function compileWithoutCase(pattern: string, field: string): NamespaceFilter {
+function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literalPrefix' | 'names' | 'matches'> {
   const { literalPrefix } = compileGlob(pattern, field);
   const { matches } = compileGlob(pattern.toLowerCase(), field);
   const letter = [...literalPrefix].findIndex((character) => character.toLowerCase() !== character.toUpperCase());
   const prefix = letter === -1 ? literalPrefix : [...literalPrefix].slice(0, letter).join('');
-  return { prefixes: [prefix], matches: (namespace) => matches(namespace.toLowerCase()) };
+  return { literalPrefix: prefix, matches: (namespace) => matches(namespace.toLowerCase()) };
 }
 
 /** What both filters select. */
@@ -54,7 +49,7 @@ export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): Namespac
 
 /** Whether another prefix says all that this one does; of equal ones the first stays. */
 function isCovered(prefix: string, at: number, prefixes: readonly string[]): boolean {
-  return prefixes.some(
-    (other, place) => place !== at && prefix.startsWith(other) && (other.length < prefix.length || place < at),
+  return prefixes.some((other, place) =>
+    other.length < prefix.length ? prefix.startsWith(other) : place < at && other === prefix,
   );
 }

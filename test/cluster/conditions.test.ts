@@ -73,6 +73,29 @@ test(
 );
 
 test(
+  'of many conditional appends at once each gets its own answer',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client();
+    const taken = await client.append([{ namespace: '/users/7' }, { namespace: '/users/150' }]);
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: NAMES }, (_, at) => {
+        const namespace = `/users/${at}`;
+        return client.append([{ namespace }], { expectNone: namespace, after: at === 99 ? '9999.1' : undefined });
+      }),
+    );
+    const refusals = outcomes.flatMap((each, at) => (each.status === 'rejected' ? `${at}: ${each.reason}` : []));
+    assert.equal(refusals.length, 3, refusals.join('\n'));
+    assert.match(refusals[0] ?? '', new RegExp(`^7: .*event ${taken.firstId} in /users/7 breaks`));
+    assert.match(refusals[1] ?? '', /^99: .*conditions\[0\]\.after: event .* lies past the end/);
+    assert.match(refusals[2] ?? '', new RegExp(`^150: .*event ${taken.lastId} in /users/150 breaks`));
+    const stored = new Map((await cluster.equalDumps()).map(({ id, namespace }) => [id, namespace]));
+    assert.equal(stored.size, 2 + NAMES - refusals.length);
+    for (const [at, each] of outcomes.entries())
+      if (each.status === 'fulfilled') assert.equal(stored.get(each.value.id), `/users/${at}`);
+  }),
+);
+
+test(
   'the example of docs/producing.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('producing.md', 'expectNone', cluster.node(1));

@@ -287,7 +287,7 @@ export class BatchSender implements ProduceLinkEvents {
       batch.maybeProposed = false;
       return true;
     }
-    const parts = batch.split(error.message);
+    const parts = batch.split(error);
     if (parts.length === 1) this.pending.reject(batch, error);
     // One of the calls is to blame; alone, it gets its own answer.
     else this.pending.drop(batch, parts);

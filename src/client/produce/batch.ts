@@ -1,11 +1,15 @@
 import { counter, FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
 import { type PackedBody, packBody, type proto } from '../../wire/index.js';
+import { JointConditions } from './joint-conditions.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
 
 /** Stands in until the promise has handed out its own functions: one for all, for there are many calls. */
 const NOT_YET = (): void => undefined;
+
+/** A batch whose conditions are broken is cut into so many: each of 256 calls has its answer after three more tries. */
+const BROKEN_PARTS = 8;
 
 /** One `produce` or `append` that has not been answered: its events are appended together or not at all. */
 export class PendingCall {
@@ -71,9 +75,11 @@ export class Batch {
     return this.packedBody;
   }
 
-  /** Calls that have some travel alone. */
+  /** All of its calls have some, or none has. Those of a single call keep the places by which a refusal names them. */
   get conditions(): readonly ConditionTerms[] {
-    return this.calls[0]?.conditions ?? [];
+    const own = this.calls[0]?.conditions ?? [];
+    if (own.length === 0 || this.calls.length === 1) return own;
+    return JointConditions.of(this.calls);
   }
 
   get lone(): boolean {
@@ -130,12 +136,13 @@ export class Batch {
   /**
    * Its calls in several batches, or in the only one that there can be, for where one of them was refused. Where the
    * refusal names an event, such as `events[3]`, the call of that one is alone. Else it is after a few steps: each
-   * halves the batch.
+   * halves the batch, or cuts it finer where many of its calls may be to blame.
    */
-  split(refusal: string): Batch[] {
-    const named = /\bevents\[(\d+)\]/.exec(refusal)?.[1];
+  split({ code, message }: FlotillaError): Batch[] {
+    const isBroken = code === 'CONDITION_FAILED';
+    const named = isBroken ? undefined : /\bevents\[(\d+)\]/.exec(message)?.[1];
     const blamed = named === undefined ? -1 : this.callOf(Number(named));
-    const ends = blamed === -1 ? [Math.ceil(this.calls.length / 2)] : [blamed, blamed + 1];
+    const ends = blamed === -1 ? cutsOf(this.calls.length, isBroken ? BROKEN_PARTS : 2) : [blamed, blamed + 1];
     return [0, ...ends]
       .map((begin, part) => this.calls.slice(begin, ends[part]))
       .filter(({ length }) => length > 0)
@@ -160,6 +167,11 @@ export class Batch {
     }
     return events;
   }
+}
+
+/** Where so many things are cut into equal parts. */
+function cutsOf(count: number, parts: number): number[] {
+  return Array.from({ length: parts - 1 }, (_, cut) => Math.ceil(((cut + 1) * count) / parts));
 }
 
 /** Of positions in a batch those that are a call's, counted from its first event. */

@@ -1,5 +1,6 @@
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
+import { JointConditions } from './joint-conditions.js';
 
 /** The answer for a call that will not be waited for any longer; without a batch it was never sent. */
 export type ErrorFor = (batch: Batch | undefined) => FlotillaError;
@@ -183,6 +184,7 @@ export class PendingBatches {
   /** Closes a batch over what waits, up to the size of a batch; a larger call has one of its own. */
   private closeBatch(): Batch | undefined {
     const calls: PendingCall[] = [];
+    const conditions = new JointConditions();
     let bytes = 0;
     let events = 0;
     for (let call = this.waiting.peek(); call !== undefined; call = this.waiting.peek()) {
@@ -190,6 +192,7 @@ export class PendingBatches {
       events += call.events.length;
       if (calls.length === this.callsPerBatch) break;
       if (calls.length > 0 && (bytes > LIMITS.clientBatchBytes || events > LIMITS.eventsPerBatch)) break;
+      if (call.conditions.length > 0 && !conditions.admit(call)) break;
       calls.push(call);
       this.waiting.shift();
     }

@@ -127,7 +127,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private conditionalSender(): BatchSender {
-    this.conditional ??= new BatchSender(this.context, 1, () => new IndependentNumbering());
+    this.conditional ??= new BatchSender(this.context, LIMITS.eventsPerBatch, () => new IndependentNumbering());
     return this.conditional;
   }
 }

@@ -244,6 +244,7 @@ export class SegmentedLog {
       for (const segment of this.segments.all.toReversed()) {
         if (segment.before.index >= through) continue;
         if (segment.tail.nextCounter - 1 <= afterCounter) break;
+        if (segment.namespaces.lacks(wanted)) continue;
         const found = await newestIn(segment, wanted, afterCounter, { turns, indexer: this.settings.indexer });
         if (found !== undefined) return found;
       }

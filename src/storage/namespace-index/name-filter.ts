@@ -2,9 +2,10 @@ import { crc32 } from 'node:zlib';
 import { FlotillaError, LIMITS, viewOf, type Work } from '../../base/index.js';
 import { indexedPathOf, type NamespaceFilter } from '../../event/index.js';
 
-const BITS_PER_KEY = 16;
-/** With 16 bits a key, one absent key in a thousand is taken for one that is there. */
-const PROBES = 6;
+/** A new name is held against hundreds of segments, and each that takes it for its own costs a read of its index. */
+const BITS_PER_KEY = 24;
+/** One absent key in 70,000 passes them all. The checksum begins with this number: no filter is read with another. */
+const PROBES = 12;
 const CHECKSUM_BYTES = 4;
 /** Between two places where other work may go first. */
 const HASHES_AT_ONCE = 4096;
@@ -25,7 +26,7 @@ export class NameFilter {
   /** Throws DATA_LOSS where they are not what {@link NameFilterWriter} has written. */
   static decode(bytes: Uint8Array): NameFilter {
     const end = bytes.byteLength - CHECKSUM_BYTES;
-    if (end < 1 || viewOf(bytes).getUint32(end, true) !== crc32(bytes.subarray(0, end)))
+    if (end < 1 || viewOf(bytes).getUint32(end, true) !== crc32(bytes.subarray(0, end), PROBES))
       throw new FlotillaError('DATA_LOSS', 'the name filter of a namespace index is damaged');
     return new NameFilter(bytes.subarray(0, end));
   }
@@ -35,16 +36,42 @@ export class NameFilter {
   }
 
   /** False only where none of the namespaces that are wanted is in the segment. */
-  mayHold({ names, prefixes }: NamespaceFilter): boolean {
-    const keys = names ?? prefixes.map(indexedPathOf);
-    return keys.some((key) => key === '' || this.has(Buffer.from(key)));
+  mayHold(wanted: NamespaceFilter): boolean {
+    const keys = keysOf(wanted);
+    if (keys === undefined) return true;
+    for (const key of keys) if (this.has(key)) return true;
+    return false;
   }
 
-  private has(key: Uint8Array): boolean {
-    for (const bit of probesOf(hashOf(key, FIRST_SEED), hashOf(key, SECOND_SEED), this.bits.byteLength * 8))
-      if (((this.bits[bit >>> 3] ?? 0) & (1 << (bit & 7))) === 0) return false;
+  private has({ first, second }: HashedKey): boolean {
+    const { bits } = this;
+    for (let probe = 0; probe < PROBES; probe++) {
+      const bit = bitOf(first, second, probe, bits.length);
+      if (((bits[bit >>> 3] ?? 0) & (1 << (bit & 7))) === 0) return false;
+    }
     return true;
   }
+}
+
+interface HashedKey {
+  readonly first: number;
+  readonly second: number;
+}
+
+/** What was asked for last: one question goes to the filters of all segments. */
+let asked: { readonly wanted: NamespaceFilter; readonly keys: readonly HashedKey[] | undefined } | undefined;
+
+/** Undefined where any name may be wanted. */
+function keysOf(wanted: NamespaceFilter): readonly HashedKey[] | undefined {
+  if (asked?.wanted !== wanted) {
+    const texts = wanted.names ?? wanted.prefixes.map(indexedPathOf);
+    asked = { wanted, keys: texts.includes('') ? undefined : texts.map((text) => hashed(Buffer.from(text))) };
+  }
+  return asked.keys;
+}
+
+function hashed(key: Uint8Array): HashedKey {
+  return { first: hashOf(key, FIRST_SEED), second: hashOf(key, SECOND_SEED) };
 }
 
 /** Takes names in ascending order. */
@@ -71,11 +98,13 @@ export class NameFilterWriter {
     const bytes = Buffer.alloc(Math.max(1, Math.ceil(((hashes.length / 2) * BITS_PER_KEY) / 8)) + CHECKSUM_BYTES);
     const end = bytes.byteLength - CHECKSUM_BYTES;
     for (let at = 0; at < hashes.length; at += 2) {
-      for (const bit of probesOf(hashes[at] ?? 0, hashes[at + 1] ?? 0, end * 8))
+      for (let probe = 0; probe < PROBES; probe++) {
+        const bit = bitOf(hashes[at] ?? 0, hashes[at + 1] ?? 0, probe, end);
         bytes[bit >>> 3] = (bytes[bit >>> 3] ?? 0) | (1 << (bit & 7));
+      }
       if (at % HASHES_AT_ONCE === 0) yield;
     }
-    bytes.writeUInt32LE(crc32(bytes.subarray(0, end)), end);
+    bytes.writeUInt32LE(crc32(bytes.subarray(0, end), PROBES), end);
     return bytes;
   }
 
@@ -84,8 +113,9 @@ export class NameFilterWriter {
   }
 }
 
-function probesOf(first: number, second: number, bits: number): number[] {
-  return Array.from({ length: PROBES }, (_, probe) => (first + probe * second) % bits);
+/** Scales a hash to the size of a filter, which is quicker than a remainder. */
+function bitOf(first: number, second: number, probe: number, bytes: number): number {
+  return (((first + Math.imul(probe, second)) >>> 0) * (bytes / 2 ** 29)) >>> 0;
 }
 
 const FIRST_SEED = 0x811c9dc5;
@@ -97,5 +127,5 @@ function hashOf(key: Uint8Array, seed: number): number {
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
+  return hash ^ (hash >>> 16);
 }

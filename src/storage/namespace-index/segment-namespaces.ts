@@ -174,9 +174,13 @@ export class SegmentNamespaces implements Evictable {
     return this.state === 'present';
   }
 
+  /** True where it is known without a read that the segment has none of these namespaces. */
+  lacks(wanted: NamespaceFilter): boolean {
+    return this.filter?.mayHold(wanted) === false;
+  }
+
   /** The newest event behind a counter that has one of some namespaces; undefined where there is no index. */
   async newest(wanted: NamespaceFilter, afterCounter: number): Promise<Newest | undefined> {
-    if (this.filter?.mayHold(wanted) === false) return { event: undefined };
     return await this.using(async (file) => {
       const top = await file.top();
       const filter = this.filter ?? NameFilter.decode(await file.bytes(top.filter));

@@ -95,7 +95,7 @@ test('of a deep name a filter holds the first paths, and finds it by them', () =
   for (const name of names) writer.add(Buffer.from(name));
   const bytes = finish(writer.encode());
   const filter = NameFilter.decode(bytes);
-  assert.ok(bytes.byteLength < 40 * names.length, `${bytes.byteLength} bytes`);
+  assert.ok(bytes.byteLength < 60 * names.length, `${bytes.byteLength} bytes`);
   for (const glob of [deep('7'), `${deep('7').slice(0, -20)}*`, '/7/a/**', `${deep('7')}**`.replace('a**', '**')])
     assert.ok(filter.mayHold(compileNamespaces({ globs: [glob] })), glob);
   assert.ok(!filter.mayHold(compileNamespaces({ globs: [`${deep('x')}/**`] })));
@@ -112,8 +112,8 @@ test('a filter holds every name and the paths above it, and few others', () => {
   for (const glob of ['/shop/**', '/shop/7/*', '/shop/7/order-x*', '/sh*', '/**/*', '**/x'])
     assert.ok(mayHold(glob), glob);
   const strangers = Array.from({ length: 5000 }, (_, n) => `/shop/${n % 50}/order-${n + 5000}`);
-  assert.ok(strangers.filter(mayHold).length < 50, 'about one in a thousand');
-  assert.ok(bytes.byteLength < 3 * names.length);
+  assert.ok(strangers.filter(mayHold).length < 3, 'about one in 70,000');
+  assert.ok(bytes.byteLength < 4 * names.length);
   bytes[7] = (bytes[7] ?? 0) ^ 1;
   assert.throws(() => NameFilter.decode(bytes), { code: 'DATA_LOSS' });
 });

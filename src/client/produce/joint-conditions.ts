@@ -1,0 +1,54 @@
+import { LIMITS } from '../../base/index.js';
+import {
+  type ConditionTerms,
+  type EventId,
+  isLiteralGlob,
+  isSystemNamespace,
+  type NewEvent,
+} from '../../event/index.js';
+
+/** Events, and what must hold for them to be appended: the client's conditions have no exclusions and no types. */
+interface ConditionalCall {
+  readonly events: readonly NewEvent[];
+  readonly conditions: readonly ConditionTerms[];
+}
+
+/**
+ * The conditions of calls that travel as one batch. A stream holds them against what stands before the batch. That is
+ * the same as deciding the calls one after another, provided that no call asks about the events of an earlier one.
+ */
+export class JointConditions {
+  private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];
+  private readonly appended = new Set<string>();
+
+  /** Of calls that were admitted in this order; some of them may have been left out since. */
+  static of(calls: readonly ConditionalCall[]): readonly ConditionTerms[] {
+    const conditions = new JointConditions();
+    for (const call of calls) conditions.add(call.conditions);
+    return conditions.joint;
+  }
+
+  /** False, and nothing changes, where the call can't go behind those that were admitted. The first one always can. */
+  admit({ events, conditions }: ConditionalCall): boolean {
+    if (this.joint.length + conditions.length > LIMITS.appendConditions) return false;
+    if (this.joint.length > 0 && !conditions.every(({ globs }) => globs.every(this.isIndependent))) return false;
+    this.add(conditions);
+    for (const { namespace } of events) this.appended.add(namespace);
+    return true;
+  }
+
+  /** Neighbours that look behind the same event become one condition. */
+  private add(conditions: readonly ConditionTerms[]): void {
+    for (const { globs, after } of conditions) {
+      const last = this.joint.at(-1);
+      const fits = last !== undefined && last.globs.length + globs.length <= LIMITS.conditionGlobs;
+      if (fits && last.after?.counter === after?.counter && last.after?.actor === after?.actor)
+        last.globs.push(...globs);
+      else this.joint.push({ globs: [...globs], after });
+    }
+  }
+
+  /** A pattern might match anything, and an event that breaks a schema is moved into a namespace of the system. */
+  private readonly isIndependent = (glob: string): boolean =>
+    isLiteralGlob(glob) && !isSystemNamespace(glob) && !this.appended.has(glob);
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { actorId, counter, FlotillaError, LIMITS } from '../../../src/base/index.js';
+import { type Batch, PendingCall } from '../../../src/client/produce/batch.js';
+import { PendingBatches } from '../../../src/client/produce/pending-batches.js';
+import { type ConditionTerms, compileConditions } from '../../../src/event/index.js';
+
+function callOf(namespaces: readonly string[], conditions: readonly ConditionTerms[]): PendingCall {
+  const events = namespaces.map((namespace) => ({ namespace, data: Buffer.alloc(0) }));
+  return new PendingCall(events, 10, Number.POSITIVE_INFINITY, conditions);
+}
+
+function batchesOf(calls: readonly PendingCall[]): Batch[] {
+  const pending = new PendingBatches({ callsPerBatch: LIMITS.eventsPerBatch, onEmpty: () => undefined });
+  for (const call of calls) pending.add(call);
+  const batches: Batch[] = [];
+  for (let batch = pending.sendNext(0, 0); batch !== undefined; batch = pending.sendNext(0, 0)) batches.push(batch);
+  return batches;
+}
+
+/** `log`: the namespace of each event, from counter 1 on. Throws where a stream would not take the conditions. */
+function hold(conditions: readonly ConditionTerms[], log: readonly string[]): boolean {
+  return compileConditions(conditions).every(
+    ({ namespaces, afterCounter }) => !log.slice(afterCounter).some((name) => namespaces.matches(name)),
+  );
+}
+
+const anyName = fc.nat(60).map((number) => `/n/${number}`);
+const anyGlob = fc.oneof({ arbitrary: anyName, weight: 20 }, fc.constantFrom('/n/1*', '/n/[2]', '/*/?7'));
+const anyAfter = fc.option(fc.integer({ min: 1, max: 3 }), { nil: undefined, freq: 2 });
+const anyCondition = fc.record({
+  globs: fc.array(anyGlob, { minLength: 1, maxLength: 3 }),
+  after: anyAfter.map((at) => (at === undefined ? undefined : { counter: counter(at), actor: actorId(1) })),
+});
+const anyCall = fc.tuple(
+  fc.array(anyName, { minLength: 1, maxLength: 2 }),
+  fc.array(anyCondition, { minLength: 1, maxLength: 2 }),
+);
+
+test('calls that travel together fare as if each had been decided at the place of its own events', () => {
+  const before = fc.array(anyName, { minLength: 3, maxLength: 3 });
+  const property = fc.property(before, fc.array(anyCall, { maxLength: 40, size: 'max' }), (log, terms) => {
+    const calls = terms.map(([namespaces, conditions]) => callOf(namespaces, conditions));
+    const decided: PendingCall[] = [];
+    const send = (batch: Batch): void => {
+      const isTaken = hold(batch.conditions, log);
+      const parts = isTaken ? [] : batch.split(new FlotillaError('CONDITION_FAILED', 'event 1.1 in /events[0]'));
+      if (parts.length > 1) {
+        for (const part of parts) send(part);
+        return;
+      }
+      for (const call of batch.waitingCalls) {
+        assert.equal(hold(call.conditions, log), isTaken);
+        if (isTaken) log.push(...call.events.map(({ namespace }) => namespace));
+        decided.push(call);
+      }
+    };
+    for (const batch of batchesOf(calls)) send(batch);
+    assert.deepEqual(decided, calls);
+  });
+  fc.assert(property, { numRuns: 200 });
+});
+
+test('claims of new names share a batch as far as its conditions go, but not with those that ask about the system', () => {
+  const claims = Array.from({ length: 300 }, (_, at) => callOf([`/n/${at}`], [{ globs: [`/n/${at}`] }]));
+  const batches = batchesOf([...claims, callOf(['/n/x'], [{ globs: ['/$dead/n/299'] }])]);
+  assert.deepEqual(
+    batches.map(({ waitingCalls }) => waitingCalls.length),
+    [241, 59, 1],
+  );
+});
