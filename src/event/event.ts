@@ -122,6 +122,6 @@ function textLength(text: string, field: string, part: string): number {
 /** What an event's texts and data take, about. */
 export function sizeOf({ data, namespace, type = '', contentType = '', metadata }: NewEvent): number {
   let bytes = data.byteLength + namespace.length + type.length + contentType.length;
-  for (const [key, value] of metadata ?? []) bytes += key.length + value.length;
+  if (metadata !== undefined) for (const [key, value] of metadata) bytes += key.length + value.length;
   return bytes;
 }

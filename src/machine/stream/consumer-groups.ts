@@ -301,7 +301,7 @@ const NOTHING_YET = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
 /** Ascending, with those that touch each other made one. */
 export function joined(ranges: readonly CounterRange[]): CounterRange[] {
   const result: [number, number][] = [];
-  for (const [first, last] of [...ranges].sort(([left], [right]) => left - right)) {
+  for (const [first, last] of ranges.toSorted((left, right) => left[0] - right[0])) {
     const before = result.at(-1);
     if (before !== undefined && first <= before[1] + 1) before[1] = Math.max(before[1], last);
     else result.push([first, last]);

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, present, type Term, toFlotillaError } from '../../base/index.js';
 import { sizeOf } from '../../event/index.js';
 import type { Clock, Timer } from '../../group/index.js';
 import type { Proposed } from '../../machine/index.js';
@@ -6,7 +6,7 @@ import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/st
 import type { Fed } from './feed.js';
 import { type GroupShare, weightOf } from './group-memory.js';
 import { Lanes, type OpenEvent } from './lanes.js';
-import { type Held, idlestOf, type Member } from './leases.js';
+import { type Held, idlestOf, Leases, type Member, roomOf } from './leases.js';
 import type { Delivery, MemberPort, Refusal, Seat, Settlement } from './member.js';
 import { parkedCopy } from './parked.js';
 import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
@@ -43,12 +43,10 @@ export class Runner {
   private readonly lanes: Lanes;
   private readonly progress: ProgressKeeper;
   private readonly members = new Set<Member>();
-  /** In the order in which their members must have answered. */
-  private readonly held = new Map<number, Held>();
+  private readonly leases: Leases;
   /** Of events that are to come again. */
   private readonly pauses = new Set<Timer>();
   private readonly ending = new AbortController();
-  private lastDelivery: number;
   private known: number;
   private timer: Timer | undefined;
   private positionTimer: Timer | undefined;
@@ -61,7 +59,7 @@ export class Runner {
     this.options = options;
     this.lanes = new Lanes(group.settings.order);
     this.progress = new ProgressKeeper(group, options.term, options.append);
-    this.lastDelivery = firstDelivery;
+    this.leases = new Leases(firstDelivery);
     this.known = group.position;
     void this.feed();
   }
@@ -69,7 +67,7 @@ export class Runner {
   /** What the members hold. */
   get figures(): RunnerFigures {
     const members = [...this.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
-    return { inFlight: this.held.size, members };
+    return { inFlight: this.leases.size, members };
   }
 
   join(port: MemberPort): Seat {
@@ -160,16 +158,21 @@ export class Runner {
   private deliver(): void {
     const given = new Map<Member, OpenEvent[]>();
     const { maxInFlight, maxInFlightPerMember } = this.options.group.settings;
-    for (let left = maxInFlight - this.held.size; left > 0; left--) {
-      const member = this.lanes.hasNext ? idlestOf(this.members, maxInFlightPerMember) : undefined;
-      const open = member && this.lanes.next();
-      if (member === undefined || open === undefined) break;
-      member.credit--;
-      member.inFlight++;
-      member.unsentBytes += sizeOf(open.event);
-      const events = given.get(member);
-      if (events === undefined) given.set(member, [open]);
-      else events.push(open);
+    let left = Math.min(maxInFlight - this.leases.size, this.lanes.readyCount);
+    // Neighbours go to the same member: their answers are then written down as one range.
+    const share = Math.ceil(left / this.members.size);
+    while (left > 0) {
+      const member = idlestOf(this.members, maxInFlightPerMember);
+      if (member === undefined) break;
+      const events = given.get(member) ?? [];
+      given.set(member, events);
+      for (let taken = 0; taken < share && left > 0 && roomOf(member, maxInFlightPerMember) > 0; taken++, left--) {
+        const open = present(this.lanes.next(), 'so many events are ready');
+        member.credit--;
+        member.inFlight++;
+        member.unsentBytes += sizeOf(open.event);
+        events.push(open);
+      }
     }
     for (const [member, events] of given) this.send(member, events);
     if (!this.isFull) this.roomMade();
@@ -182,8 +185,7 @@ export class Runner {
     const deliveries = events
       .toSorted((left, right) => left.event.id.counter - right.event.id.counter)
       .map((open): Delivery => {
-        const id = ++this.lastDelivery;
-        this.held.set(id, { id, open, member, untilMs, isSettling: false });
+        const id = this.leases.give(open, member, untilMs);
         return { id, attempt: open.attempts + 1, event: open.event };
       });
     const goOn = (): void => {
@@ -204,11 +206,10 @@ export class Runner {
     { acknowledged, refused, extended, batch, report }: Settlement,
   ): Promise<Proposed | undefined> {
     const nowMs = this.options.clock.nowMs();
-    const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
-    if (new Set(ids).size < ids.length)
+    if (hasDuplicates([...acknowledged, ...refused.map(({ id }) => id), ...extended]))
       throw invalidArgument('settlement.answers: there are two for one delivery; none of them counts');
     const find = (id: number): Held => {
-      const held = this.held.get(id);
+      const held = this.leases.get(id);
       if (held?.member === member && !held.isSettling) return held;
       throw new FlotillaError('DELIVERY_EXPIRED', `delivery ${id} is not with this member any more; it comes again`);
     };
@@ -239,14 +240,12 @@ export class Runner {
   }
 
   private extend(held: Held, nowMs: number): void {
-    held.untilMs = nowMs + this.options.group.settings.ackTimeoutMs;
-    this.held.delete(held.id);
-    this.held.set(held.id, held);
+    this.leases.extend(held, nowMs + this.options.group.settings.ackTimeoutMs);
     this.watch();
   }
 
   private release(held: Held): void {
-    this.held.delete(held.id);
+    this.leases.end(held);
     held.member.inFlight--;
     // Others may have waited for its place.
     if (this.lanes.hasNext) this.plan();
@@ -325,7 +324,7 @@ export class Runner {
 
   private leave(member: Member): void {
     if (!this.members.delete(member)) return;
-    for (const held of [...this.held.values()]) if (held.member === member && !held.isSettling) this.expire(held);
+    for (const held of [...this.leases.all]) if (held.member === member && !held.isSettling) this.expire(held);
     this.plan();
     this.endWithoutMembers();
   }
@@ -335,7 +334,7 @@ export class Runner {
     if (this.members.size > 0) return;
     this.options.clock.after(LIMITS.abandonedGroupMs, () => {
       if (this.members.size > 0 || this.ending.signal.aborted) return;
-      if (this.held.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
+      if (this.leases.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
       else this.stop(new FlotillaError('NOT_READY', 'the group has no members: join it again'));
     });
   }
@@ -343,7 +342,7 @@ export class Runner {
   /** Takes back what was not answered for in time. */
   private watch(): void {
     if (this.timer !== undefined) return;
-    const [next] = this.held.values();
+    const [next] = this.leases.all;
     if (next === undefined) return;
     const { clock } = this.options;
     this.timer = clock.after(Math.max(0, next.untilMs - clock.nowMs()), () => {
@@ -353,7 +352,7 @@ export class Runner {
   }
 
   private takeBack(nowMs: number): void {
-    for (const held of this.held.values()) {
+    for (const held of this.leases.all) {
       if (held.untilMs > nowMs) break;
       // What is on its way into the log is not over before it is there.
       if (held.isSettling) this.extend(held, nowMs);
@@ -361,4 +360,9 @@ export class Runner {
     }
     this.watch();
   }
+}
+
+/** Answers nearly always come in the order of their deliveries. */
+function hasDuplicates(ids: readonly number[]): boolean {
+  return ids.some((id, at) => at > 0 && id <= (ids[at - 1] ?? 0)) && new Set(ids).size < ids.length;
 }
