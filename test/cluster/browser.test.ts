@@ -61,7 +61,7 @@ test('EventSource and WebSocket of a browser hear each event once, though their 
     });
     // The last line of a failure is the one that is shown everywhere.
     const state = (): string =>
-      `${browser.stderr}\n${heard.source.length} by EventSource, ${heard.socket.length} by WebSocket; ${heard.troubles}`;
+      `${browser.stderr}\nEventSource ${heard.source.length}, WebSocket ${heard.socket.length}; ${heard.troubles}`;
     await until('a node without its cluster has refused the page', () => heard.troubles.length > 0, { state });
     await cluster.start();
     const client = cluster.client();

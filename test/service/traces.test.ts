@@ -134,7 +134,7 @@ test('a wrong request is refused by the name of its field', async () => {
   for (const [request, code, message] of refusals) await assert.rejects(traceOf(cluster, request), { code, message });
 });
 
-test('a caller that may not see all events gets the same trace of its own, and never within the first step', async () => {
+test('a caller that may not see all events gets the same trace of its own, after a step of time', async () => {
   const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
   // The second one is more than is held back at a time.
   for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(3000).fill(1)], 't'.repeat(200))]) {

@@ -62,7 +62,7 @@ test('calls that travel together fare as if each had been decided at the place o
   fc.assert(property, { numRuns: 200 });
 });
 
-test('claims of new names share a batch as far as its conditions go, but not with those that ask about the system', () => {
+test('claims of names share a batch as far as its conditions go, but not with one that asks about the system', () => {
   const claims = Array.from({ length: 300 }, (_, at) => callOf([`/n/${at}`], [{ globs: [`/n/${at}`] }]));
   const batches = batchesOf([...claims, callOf(['/n/x'], [{ globs: ['/$dead/n/299'] }])]);
   assert.deepEqual(
