@@ -5,6 +5,7 @@ import { type AccessOptions, securityOf } from './access.js';
 import { checkOptions } from './arguments.js';
 import type { ClientContext } from './connection/attempts.js';
 import { Hosts } from './connection/hosts.js';
+import { IncarnationPin } from './connection/incarnation-pin.js';
 
 export interface ClientOptions extends AccessOptions {
   /**
@@ -36,6 +37,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     hosts: new Hosts(hosts),
     cluster: new ClusterPin(securityOf(options)),
     stream,
+    incarnation: new IncarnationPin(),
     followLeader,
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),

@@ -227,7 +227,8 @@ export class FlotillaClient implements AsyncDisposable {
    */
   async get(id: string, options: CallOptions = {}): Promise<Event> {
     checkText(id, 'id');
-    const request = { stream: this.context.stream, id: formatEventId(parseEventId(id, 'id')), incarnation: '' };
+    const { stream, incarnation } = this.context;
+    const request = { stream, id: formatEventId(parseEventId(id, 'id')), incarnation: incarnation.first };
     const { event } = await askInTurn(this.context, EVENT, 'get', request, { isRead: true, signal: signalOf(options) });
     if (event === undefined) throw new FlotillaError('INTERNAL', 'the node answered without an event');
     return plainEvent(eventFromProto(event));
@@ -342,6 +343,7 @@ export class FlotillaClient implements AsyncDisposable {
    */
   async deleteStream(name: string, options: CallOptions = {}): Promise<void> {
     await deleteStream(this.context, name, options);
+    if (name === this.context.stream) this.context.incarnation.forget();
   }
 
   /** The stream, as one of the nodes knows it. */
@@ -382,6 +384,6 @@ export class FlotillaClient implements AsyncDisposable {
   }
 
   private batches(options: ReadOptions, stop?: AbortSignal): AsyncGenerator<Event[], void, undefined> {
-    return readInTurn(this.context, () => new EventRead(this.context.stream, options), stop);
+    return readInTurn(this.context, () => new EventRead(this.context, options), stop);
   }
 }

@@ -90,6 +90,32 @@ test(
 );
 
 test(
+  'a stream that was made anew refuses the ids that a client has of the one before it',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const [owner, reader, writer] = [1, 2, 3].map(() => cluster.client({ stream: 'twice' }));
+    assert.ok(owner !== undefined && reader !== undefined && writer !== undefined);
+    await owner.createStream('twice');
+    const { id } = await writer.produce({ namespace: '/a', data: 'first' });
+    for (const client of [owner, reader]) assert.deepEqual(await textsIn(client), ['first']);
+    await owner.deleteStream('twice');
+    await owner.createStream('twice');
+    assert.equal((await owner.produce({ namespace: '/a', data: 'second' })).id, id);
+
+    assert.equal((await owner.get(id)).text(), 'second');
+    for (const client of [reader, writer]) {
+      assert.deepEqual(await textsIn(client), ['second']);
+      const calls = [
+        () => client.get(id),
+        () => client.trace(id),
+        () => client.read({ startAfter: id }).next(),
+        () => client.append([{ namespace: '/a' }], { expectLast: { namespace: '/a', id } }),
+      ];
+      for (const call of calls) await assert.rejects(call, { code: 'POSITION_MISMATCH', message: /created anew/ });
+    }
+  }),
+);
+
+test(
   'a deletion is not confirmed while the replica that could still take events has not heard of it',
   withReadyCluster({}, async (cluster) => {
     const { actorIds } = await cluster.client().createStream('alone', { replicas: 1 });

@@ -3,6 +3,7 @@ import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
 import { AnswerTimeout } from './answer-timeout.js';
 import type { Hosts } from './hosts.js';
+import type { IncarnationPin } from './incarnation-pin.js';
 import { requireUnstopped } from './signals.js';
 
 /** What all calls of a client share. */
@@ -11,6 +12,7 @@ export interface ClientContext {
   /** The cluster that was met first: another one is refused. */
   readonly cluster: ClusterPin;
   readonly stream: string;
+  readonly incarnation: IncarnationPin;
   readonly followLeader: boolean;
   /** A call fails after this time without getting any further … */
   readonly timeoutMs: number;

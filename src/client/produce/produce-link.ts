@@ -27,7 +27,7 @@ export interface ProduceLinkEvents {
   onEnd(link: ProduceLink, error: FlotillaError): void;
 }
 
-type LinkContext = Pick<ClientContext, 'stream' | 'cluster'>;
+type LinkContext = Pick<ClientContext, 'stream' | 'incarnation' | 'cluster'>;
 
 /** How long a node has to end a stream that was left; then it is cancelled. */
 const GOODBYE_MS = 1000;
@@ -37,14 +37,16 @@ export class RpcProduceLink implements ProduceLink {
   readonly address: string;
   endedWith: FlotillaError | undefined;
   private readonly stream: string;
+  private readonly pin: LinkContext['incarnation'];
   private readonly client: RpcClient<typeof proto.EventServiceDefinition>;
   private readonly call: ClientDuplex<proto.ProduceRequest, proto.ProduceResponse>;
   private readonly events: ProduceLinkEvents;
   private closed = false;
 
-  private constructor(address: string, { stream, cluster }: LinkContext, events: ProduceLinkEvents) {
+  private constructor(address: string, { stream, incarnation, cluster }: LinkContext, events: ProduceLinkEvents) {
     this.address = address;
     this.stream = stream;
+    this.pin = incarnation;
     this.events = events;
     this.client = new RpcClient(proto.EventServiceDefinition, address, { ...KEEPALIVE, cluster });
     this.call = this.client.duplex('produce');
@@ -76,14 +78,16 @@ export class RpcProduceLink implements ProduceLink {
     // The window of batches in flight bounds what waits here, so the answer of send() is not needed; a stream that
     // breaks is told by its end.
     const { body, count, checksum } = batch.packed;
+    const { conditions } = batch;
+    const namesEvents = this.pin.first !== '' && conditions.some(({ after }) => after !== undefined);
     void this.call.send(
       {
         requestId: String(batch.requestId),
         stream: this.stream,
         events: [],
         packed: { body, count, checksum },
-        producer,
-        conditions: conditionsToProto(batch.conditions),
+        producer: namesEvents ? { ...producer, incarnation: this.pin.first } : producer,
+        conditions: conditionsToProto(conditions),
       },
       written,
     );
@@ -117,6 +121,7 @@ export class RpcProduceLink implements ProduceLink {
   private onResponse({ requestId, outcome }: proto.ProduceResponse): void {
     switch (outcome?.$case) {
       case 'receipt':
+        this.pin.meet(outcome.value.incarnation);
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':

@@ -2,7 +2,7 @@ import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkChannelName, parseEventId } from '../../event/index.js';
 import { eventFromProto, nonDurableFromProto, proto } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
-import type { Leniency } from '../connection/attempts.js';
+import type { ClientContext, Leniency } from '../connection/attempts.js';
 import { CallbackFailure, type ResumableRead } from '../connection/read-in-turn.js';
 import { countOf, idOf, timeOf } from './bounds.js';
 import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
@@ -101,6 +101,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   readonly onReconnect: ReadOptions['onReconnect'];
   readonly signal: AbortSignal | undefined;
   private readonly options: ReadOptions;
+  private readonly pin: ClientContext['incarnation'];
   /** The first request. */
   private readonly asked: proto.ReadRequest;
   /** Counter of the last event that was handed out; before that, of the one to begin after. */
@@ -121,12 +122,15 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   /** It is not kept any more, so that a node can't be asked for it. */
   private isFloorRemoved = false;
 
-  constructor(stream: string, options: ReadOptions) {
+  constructor({ stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>, options: ReadOptions) {
     checkOptions(options, OPTIONS);
     this.options = options;
     this.onReconnect = options.onReconnect;
     this.signal = options.signal;
-    this.asked = requestOf(stream, options);
+    this.pin = incarnation;
+    const asked = requestOf(stream, options);
+    const namesEvents = [asked.startAfter, asked.startAt, asked.endBefore, asked.endAt].some((id) => id !== '');
+    this.asked = namesEvents ? { ...asked, incarnation: incarnation.first } : asked;
     const { backwards, startAfter, startAt, limit } = this.asked;
     const after = startAfter === '' ? undefined : parseEventId(startAfter, 'startAfter').counter;
     this.lastCounter = backwards ? undefined : after;
@@ -142,7 +146,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   request(): proto.ReadRequest {
     const { asked, lastId, endId, incarnation } = this;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
-    const request = { ...asked, limit, incarnation };
+    const request = { ...asked, limit, incarnation: incarnation || asked.incarnation };
     this.isBounded = this.lacksLast;
     if (this.isFloorRemoved) Object.assign(request, { startAfter: '', startAt: '' });
     if (lastId !== '' && asked.backwards) return { ...request, endBefore: lastId, endAt: '' };
@@ -194,6 +198,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
     const end = started.endId === '' ? 0 : parseEventId(started.endId, 'started.end_id').counter;
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;
+      this.pin.meet(started.incarnation);
       this.endId = started.endId;
       if (!this.asked.tail) this.endCounter = end;
       if (this.asked.fromNow && end > (this.lastCounter ?? 0)) {

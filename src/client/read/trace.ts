@@ -43,7 +43,7 @@ export interface Trace {
 
 /** Rejects with NOT_FOUND where the stream has no event of this id, with POSITION_REMOVED where it was removed. */
 export async function traceEvent(context: ClientContext, id: string, options: TraceOptions): Promise<Trace> {
-  const read = new TraceRead(context.stream, id, options);
+  const read = new TraceRead(context, id, options);
   for await (const part of readInTurn(context, () => read)) read.add(part);
   return read.trace;
 }
@@ -58,14 +58,14 @@ class TraceRead implements ResumableRead<typeof proto.TraceServiceDefinition, 't
   private events: proto.TracedEvent[] = [];
   private truncated = false;
 
-  constructor(stream: string, id: string, options: TraceOptions) {
+  constructor({ stream, incarnation: { first: incarnation } }: ClientContext, id: string, options: TraceOptions) {
     checkText(id, 'id');
     checkOptions(options, { up: 'boolean', signal: 'signal' });
     const { up = false, depth = 0, limit = 0, signal } = options;
     this.signal = signal;
     checkCount(depth, 'depth');
     checkCount(limit, 'limit');
-    this.asked = { stream, id: formatEventId(parseEventId(id, 'id')), up, depth, limit, incarnation: '' };
+    this.asked = { stream, id: formatEventId(parseEventId(id, 'id')), up, depth, limit, incarnation };
   }
 
   request(): proto.TraceRequest {

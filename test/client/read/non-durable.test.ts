@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { contextOf } from '../../../src/client/client-options.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 
 test('what is not stored has no id, moves no position, and comes with the number of those that were dropped', () => {
   const dropped: number[] = [];
-  const read = new EventRead('s', {
+  const read = new EventRead(contextOf({ stream: 's' }), {
     tail: true,
     nonDurable: true,
     limit: 1,
