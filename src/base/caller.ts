@@ -54,6 +54,7 @@ export interface RateLimit {
 export interface CallMeter {
   /** Once for each call, however often that is authorized. */
   call(action: Action): void;
+  /** Below zero: so many that were counted count no more. */
   events(count: number): void;
   /** For another call of the same caller. */
   again(): CallMeter;

@@ -345,8 +345,8 @@ export const LIMITS = {
   tracedEvents: 10_000,
   /** … and characters of their namespaces and types. */
   tracedTextLength: 16 * MiB,
-  /** So many of these characters are held back at a time from a caller that may not see all events. */
-  heldTraceLength: 512 * KiB,
+  /** So much of a trace is held back at a time from a caller that may not see all events. */
+  heldTraceBytes: 16 * KiB,
   /** One message of a list of namespaces. */
   listedNamespaces: 1024,
 

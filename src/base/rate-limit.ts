@@ -56,7 +56,7 @@ export class RateMeter {
 
   /**
    * Takes `cost` from all of them, or from none: then it says which one lacks it, and in how many milliseconds to try
-   * again. What costs more than a bucket holds may have a full one, and is paid off later.
+   * again. What costs more than a bucket holds may have a full one, and is paid off later. A cost below zero gives back.
    */
   take(allotments: readonly Allotment[], cost: number, nowMs: number): { by: Allotment; waitMs: number } | undefined {
     const taken: (readonly [name: string, bucket: Bucket])[] = [];
@@ -66,7 +66,7 @@ export class RateMeter {
       const name = `${by.name} ${formatRateLimit(by.limit)}`;
       const left = this.leftOf(name, by.limit, nowMs);
       const waitMs = ((Math.min(cost, amount) - left) * PERIODS[per]) / amount;
-      if (waitMs > (refusal?.waitMs ?? 0)) refusal = { by, waitMs };
+      if (cost > 0 && waitMs > (refusal?.waitMs ?? 0)) refusal = { by, waitMs };
       taken.push([name, { left: left - cost, atMs: nowMs }]);
     }
     if (refusal !== undefined)

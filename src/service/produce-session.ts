@@ -157,6 +157,9 @@ export class ProduceSession {
       const receipt = await this.options.intake.receiptFor(stream, body, place);
       await this.send({ kind: 'receipt', requestId, receipt });
     } catch (error) {
+      // The batch may hold many calls, which our client now sends again in smaller ones: it counts as one event.
+      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
+        this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
     } finally {
       this.hasSettled(body.body.byteLength);

@@ -54,16 +54,25 @@ export class TraceUseCases {
       const reader = new Reader(reading, signal);
       const { index: through } = await committedEnd(stream);
       const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
-      await reading.lists.take(1, signal);
-      try {
-        const trace = { event, maxDepth, stream, reader, scope };
-        const parts = limited(request.up === true ? upwards(trace) : downwards(trace, through), limit);
-        yield* scope === undefined ? parts : inTimeSteps(parts);
-      } finally {
-        reading.lists.give(1);
-      }
+      const trace = { event, maxDepth, stream, reader, scope };
+      const pages = request.up === true ? upwards(trace) : downwards(trace, through);
+      const parts = this.asOneList(limited(pages, limit), signal);
+      yield* scope === undefined ? parts : inTimeSteps(parts);
     } finally {
       reading.leave();
+    }
+  }
+
+  /** Only so many traces and lists are made at a time. */
+  private async *asOneList(
+    parts: AsyncIterable<TracePart>,
+    signal: AbortSignal,
+  ): AsyncGenerator<TracePart, void, undefined> {
+    await this.reading.lists.take(1, signal);
+    try {
+      yield* parts;
+    } finally {
+      this.reading.lists.give(1);
     }
   }
 }
@@ -140,23 +149,26 @@ async function* limited(
   }
 }
 
+/** What an event of a trace takes beside its texts, about. */
+const TRACED_EVENT_BYTES = 64;
+
 /**
  * A trace takes longer where it passes events that its caller may not see. So parts are held back, and leave after a
  * whole number of equal steps of time (bucketing: Köpf and Dürmuth 2009).
  */
 async function* inTimeSteps(parts: AsyncIterable<TracePart>): AsyncGenerator<TracePart, void, undefined> {
   const held: TracePart[] = [];
-  let textLength = 0;
+  let bytes = 0;
   let beganMs = performance.now();
   const stepEnded = (): Promise<void> =>
     sleep(LIMITS.traceStepMs - ((performance.now() - beganMs) % LIMITS.traceStepMs));
   for await (const part of parts) {
     held.push(part);
-    for (const { namespace, type = '' } of part.events) textLength += namespace.length + type.length;
-    if (textLength < LIMITS.heldTraceLength) continue;
+    for (const { namespace, type = '' } of part.events) bytes += TRACED_EVENT_BYTES + namespace.length + type.length;
+    if (bytes < LIMITS.heldTraceBytes) continue;
     await stepEnded();
     yield* held.splice(0);
-    [textLength, beganMs] = [0, performance.now()];
+    [bytes, beganMs] = [0, performance.now()];
   }
   await stepEnded();
   yield* held;

@@ -96,6 +96,21 @@ test(
 );
 
 test(
+  'a name that is taken does not use up the rate limit of the calls that travel with it',
+  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster) => {
+    const { ca, identity } = cluster.key;
+    const admin = cluster.client({ ca, identity });
+    await admin.produce({ namespace: '/users/7' });
+    const { secret } = await admin.access.createKey('shop', [{ actions: ['append', 'read'] }], {
+      rateLimits: ['append=110/h'],
+    });
+    const client = cluster.client({ ca, apiKey: secret });
+    const won = await Promise.all(Array.from({ length: 100 }, (_, at) => claim(client, String(at), 0)));
+    assert.equal(won.filter(Boolean).length, 99);
+  }),
+);
+
+test(
   'the example of docs/producing.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('producing.md', 'expectNone', cluster.node(1));

@@ -137,7 +137,7 @@ test('a wrong request is refused by the name of its field', async () => {
 test('a caller that may not see all events gets the same trace of its own, after a step of time', async () => {
   const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
   // The second one is more than is held back at a time.
-  for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(3000).fill(1)], 't'.repeat(200))]) {
+  for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(300).fill(1)], 't'.repeat(200))]) {
     const beganMs = performance.now();
     const answer = await traceOf(cluster, {}, limited);
     assert.ok(performance.now() - beganMs > LIMITS.traceStepMs / 2);

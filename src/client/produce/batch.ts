@@ -60,7 +60,7 @@ export class Batch {
   maybeProposed = false;
   /** It gets one when it is sent, and keeps it while it may be in the stream under it. */
   number: BatchNumber | undefined;
-  /** It was sent more than once. */
+  /** It was sent more than once under its number. */
   wasRepeated = false;
   private calls: readonly PendingCall[];
   private packedBody: PackedBody | undefined;

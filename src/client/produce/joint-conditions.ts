@@ -16,10 +16,14 @@ interface ConditionalCall {
 /**
  * The conditions of calls that travel as one batch. A stream holds them against what stands before the batch. That is
  * the same as deciding the calls one after another, provided that no call asks about the events of an earlier one.
+ *
+ * The calls of a batch that was refused are sent again in other batches, while an earlier attempt may still be on its
+ * way. So only calls whose own events break their conditions have company: once they are in, that attempt is refused.
  */
 export class JointConditions {
   private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];
   private readonly appended = new Set<string>();
+  private isClosed = false;
 
   /** Of calls that were admitted in this order; some of them may have been left out since. */
   static of(calls: readonly ConditionalCall[]): readonly ConditionTerms[] {
@@ -28,10 +32,16 @@ export class JointConditions {
     return conditions.joint;
   }
 
-  /** False, and nothing changes, where the call can't go behind those that were admitted. The first one always can. */
+  /** False where the call can't go behind those that were admitted. The first one always can. */
   admit({ events, conditions }: ConditionalCall): boolean {
-    if (this.joint.length + conditions.length > LIMITS.appendConditions) return false;
-    if (this.joint.length > 0 && !conditions.every(({ globs }) => globs.every(this.isIndependent))) return false;
+    if (this.isClosed || this.joint.length + conditions.length > LIMITS.appendConditions) return false;
+    const areIndependent = conditions.every(({ globs }) => globs.every(this.isIndependent));
+    const mayShare =
+      areIndependent && events.some(({ namespace }) => conditions.some(({ globs }) => globs.includes(namespace)));
+    if (!mayShare) {
+      this.isClosed = true;
+      return this.joint.length === 0;
+    }
     this.add(conditions);
     for (const { namespace } of events) this.appended.add(namespace);
     return true;

@@ -81,7 +81,7 @@ export class PendingBatches {
       if (again !== undefined && !again.maybeProposed && again.expiresBefore(nowMs + answerMs)) return undefined;
       const batch = again ?? this.closeBatch();
       if (batch === undefined) return undefined;
-      batch.wasRepeated = again !== undefined;
+      batch.wasRepeated = batch.number !== undefined;
       batch.dropSettledCalls();
       if (batch.number === undefined && !batch.isWaitedFor) {
         // All its callers have given up on it. If it had a number, other batches might wait behind it.

@@ -12,6 +12,7 @@ import {
 import type { NamespaceCount } from '../../stream/index.js';
 import type { LogPlace } from '../../wire/index.js';
 import { decodeChecked, encodeChecked, STORED_FORMAT } from '../disk/index.js';
+import { PROBES } from './name-filter.js';
 import type { Stretch } from './stretches.js';
 
 /**
@@ -44,8 +45,9 @@ export interface IndexHeader {
   readonly parents?: ParentsExtent | undefined;
 }
 
+/** It names the probes of the filter, too: an index that was made with others is of another format. */
 export function encodeHeader(header: IndexHeader): Buffer {
-  return Buffer.concat([encodeChecked(header)], INDEX_HEADER_BYTES);
+  return Buffer.concat([encodeChecked({ ...header, probes: PROBES })], INDEX_HEADER_BYTES);
 }
 
 /** Undefined where it is damaged, or of another format: an index is made anew then. */

@@ -4,8 +4,8 @@ import { indexedPathOf, type NamespaceFilter } from '../../event/index.js';
 
 /** A new name is held against hundreds of segments, and each that takes it for its own costs a read of its index. */
 const BITS_PER_KEY = 24;
-/** One absent key in 70,000 passes them all. The checksum begins with this number: no filter is read with another. */
-const PROBES = 12;
+/** One absent key in 70,000 passes them all. */
+export const PROBES = 12;
 const CHECKSUM_BYTES = 4;
 /** Between two places where other work may go first. */
 const HASHES_AT_ONCE = 4096;
@@ -26,7 +26,7 @@ export class NameFilter {
   /** Throws DATA_LOSS where they are not what {@link NameFilterWriter} has written. */
   static decode(bytes: Uint8Array): NameFilter {
     const end = bytes.byteLength - CHECKSUM_BYTES;
-    if (end < 1 || viewOf(bytes).getUint32(end, true) !== crc32(bytes.subarray(0, end), PROBES))
+    if (end < 1 || viewOf(bytes).getUint32(end, true) !== crc32(bytes.subarray(0, end)))
       throw new FlotillaError('DATA_LOSS', 'the name filter of a namespace index is damaged');
     return new NameFilter(bytes.subarray(0, end));
   }
@@ -104,7 +104,7 @@ export class NameFilterWriter {
       }
       if (at % HASHES_AT_ONCE === 0) yield;
     }
-    bytes.writeUInt32LE(crc32(bytes.subarray(0, end), PROBES), end);
+    bytes.writeUInt32LE(crc32(bytes.subarray(0, end)), end);
     return bytes;
   }
 

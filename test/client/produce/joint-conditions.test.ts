@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { actorId, counter, FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { type Batch, PendingCall } from '../../../src/client/produce/batch.js';
+import { IndependentNumbering } from '../../../src/client/produce/independent-numbering.js';
 import { PendingBatches } from '../../../src/client/produce/pending-batches.js';
 import { type ConditionTerms, compileConditions } from '../../../src/event/index.js';
 
@@ -41,7 +42,9 @@ const anyCall = fc.tuple(
 test('calls that travel together fare as if each had been decided at the place of its own events', () => {
   const before = fc.array(anyName, { minLength: 3, maxLength: 3 });
   const property = fc.property(before, fc.array(anyCall, { maxLength: 40, size: 'max' }), (log, terms) => {
-    const calls = terms.map(([namespaces, conditions]) => callOf(namespaces, conditions));
+    const calls = terms.map(([namespaces, conditions], at) =>
+      callOf(at % 7 === 0 ? namespaces : [...namespaces, conditions[0]?.globs[0] ?? ''], conditions),
+    );
     const decided: PendingCall[] = [];
     const send = (batch: Batch): void => {
       const isTaken = hold(batch.conditions, log);
@@ -55,6 +58,8 @@ test('calls that travel together fare as if each had been decided at the place o
         if (isTaken) log.push(...call.events.map(({ namespace }) => namespace));
         decided.push(call);
       }
+      if (isTaken && batch.waitingCalls.length > 1)
+        for (const call of batch.waitingCalls) assert.ok(!hold(call.conditions, log), 'no call could go in again');
     };
     for (const batch of batchesOf(calls)) send(batch);
     assert.deepEqual(decided, calls);
@@ -64,9 +69,23 @@ test('calls that travel together fare as if each had been decided at the place o
 
 test('claims of names share a batch as far as its conditions go, but not with one that asks about the system', () => {
   const claims = Array.from({ length: 300 }, (_, at) => callOf([`/n/${at}`], [{ globs: [`/n/${at}`] }]));
-  const batches = batchesOf([...claims, callOf(['/n/x'], [{ globs: ['/$dead/n/299'] }])]);
+  const batches = batchesOf([...claims, callOf(['/n/x'], [{ globs: ['/n/x', '/$dead/n/299'] }])]);
   assert.deepEqual(
     batches.map(({ waitingCalls }) => waitingCalls.length),
     [241, 59, 1],
   );
+});
+
+test('the parts of a batch that was refused are sent for the first time, and so use up no producers', () => {
+  const pending = new PendingBatches({ callsPerBatch: 2, onEmpty: () => undefined });
+  const numbering = new IndependentNumbering();
+  for (const name of ['/a', '/b']) pending.add(callOf([name], [{ globs: [name] }]));
+  const producers = new Set<number>();
+  for (let batch = pending.sendNext(0, 0); batch !== undefined; batch = pending.sendNext(0, 0)) {
+    producers.add(numbering.stamp(batch).producerId);
+    numbering.skip(batch);
+    const parts = batch.split(new FlotillaError('CONDITION_FAILED', ''));
+    pending.drop(batch, parts.length > 1 ? parts : []);
+  }
+  assert.equal(producers.size, 1);
 });
