@@ -56,7 +56,8 @@ export class RateMeter {
 
   /**
    * Takes `cost` from all of them, or from none: then it says which one lacks it, and in how many milliseconds to try
-   * again. What costs more than a bucket holds may have a full one, and is paid off later. A cost below zero gives back.
+   * again. What costs more than a bucket holds may have a full one, and is paid off later.
+   * A cost below zero gives back.
    */
   take(allotments: readonly Allotment[], cost: number, nowMs: number): { by: Allotment; waitMs: number } | undefined {
     const taken: (readonly [name: string, bucket: Bucket])[] = [];

@@ -56,24 +56,25 @@ export class TraceUseCases {
       const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
       const trace = { event, maxDepth, stream, reader, scope };
       const pages = request.up === true ? upwards(trace) : downwards(trace, through);
-      const parts = this.asOneList(limited(pages, limit), signal);
+      const parts = asOneList(limited(pages, limit), reading, signal);
       yield* scope === undefined ? parts : inTimeSteps(parts);
     } finally {
       reading.leave();
     }
   }
+}
 
-  /** Only so many traces and lists are made at a time. */
-  private async *asOneList(
-    parts: AsyncIterable<TracePart>,
-    signal: AbortSignal,
-  ): AsyncGenerator<TracePart, void, undefined> {
-    await this.reading.lists.take(1, signal);
-    try {
-      yield* parts;
-    } finally {
-      this.reading.lists.give(1);
-    }
+/** Only so many traces and lists are made at a time. */
+async function* asOneList(
+  parts: AsyncIterable<TracePart>,
+  { lists }: Reading,
+  signal: AbortSignal,
+): AsyncGenerator<TracePart, void, undefined> {
+  await lists.take(1, signal);
+  try {
+    yield* parts;
+  } finally {
+    lists.give(1);
   }
 }
 

@@ -86,7 +86,7 @@ test('what is said passes both ways, and so does the end of it', () =>
     await caller.hears('still talking');
     target.socket.end();
     await until('the connection is gone', () => scene.proxy.connections === 0);
-    assert.ok(caller.ended);
+    await until('the caller hears of the end', () => caller.ended);
   }));
 
 test('one way is cut: the other one goes on, and what was held arrives in order when it heals', () =>
