@@ -58,16 +58,18 @@ interface HashedKey {
   readonly second: number;
 }
 
-/** What was asked for last: one question goes to the filters of all segments. */
-let asked: { readonly wanted: NamespaceFilter; readonly keys: readonly HashedKey[] | undefined } | undefined;
+/** One question goes to the filters of all segments, and is hashed once. */
+const KEYS = new WeakMap<NamespaceFilter, readonly HashedKey[]>();
 
 /** Undefined where any name may be wanted. */
 function keysOf(wanted: NamespaceFilter): readonly HashedKey[] | undefined {
-  if (asked?.wanted !== wanted) {
-    const texts = wanted.names ?? wanted.prefixes.map(indexedPathOf);
-    asked = { wanted, keys: texts.includes('') ? undefined : texts.map((text) => hashed(Buffer.from(text))) };
-  }
-  return asked.keys;
+  const known = KEYS.get(wanted);
+  if (known !== undefined) return known;
+  const texts = wanted.names ?? wanted.prefixes.map(indexedPathOf);
+  if (texts.includes('')) return undefined;
+  const keys = texts.map((text) => hashed(Buffer.from(text)));
+  KEYS.set(wanted, keys);
+  return keys;
 }
 
 function hashed(key: Uint8Array): HashedKey {
