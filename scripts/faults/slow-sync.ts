@@ -26,7 +26,7 @@ const GLOB = `/w/plain/${TAILED}*`;
 const NAMES = ['a', TAILED];
 const WORKERS = 4;
 /**
- * Segments of 1 MiB are then full several times a second: what goes wrong does so while one is sealed and the next
+ * Segments of 1 MiB are then full about once a second, or more often: what goes wrong does so while one is sealed and the next
  * begun.
  */
 const FILLER = { namespace: '/w/filler', data: 'x'.repeat(60_000) };
@@ -34,6 +34,7 @@ const FILLER = { namespace: '/w/filler', data: 'x'.repeat(60_000) };
 const ANSWER_MS = 20_000;
 /** Producers pause so that a run of any length stays below this on each node. */
 const LOG_BYTES = 3e9;
+/** For a log of that size. */
 const WHOLE_READ_MS = 600_000;
 const RECEIPTS = 12;
 const HELD_MS = 700;

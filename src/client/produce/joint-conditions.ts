@@ -18,7 +18,7 @@ interface ConditionalCall {
  * the same as deciding the calls one after another, provided that no call asks about the events of an earlier one.
  *
  * The calls of a batch that was refused are sent again in other batches, while an earlier attempt may still be on its
- * way. So only calls whose own events break their conditions have company: once they are in, that attempt is refused.
+ * way. So only calls whose own events break their conditions share a batch: once they are in, that attempt fails.
  */
 export class JointConditions {
   private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];

@@ -40,7 +40,7 @@ export function idlestOf(members: Iterable<Member>, maxInFlightPerMember: number
 /** The events that members hold, in the order in which they must have answered for them. */
 export class Leases {
   private readonly firstId: number;
-  /** By number, not by id: a map is several times as slow with keys of more than 31 bits. */
+  /** By number, not by id: V8 allocates each key of more than 31 bits on the heap. */
   private readonly held = new Map<number, Held>();
   private given = 0;
 
