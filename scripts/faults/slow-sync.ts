@@ -26,8 +26,8 @@ const GLOB = `/w/plain/${TAILED}*`;
 const NAMES = ['a', TAILED];
 const WORKERS = 4;
 /**
- * Segments of 1 MiB are then full about once a second, or more often: what goes wrong does so while one is sealed and the next
- * begun.
+ * Segments of 1 MiB are then full about once a second, or more often: what goes wrong does so while one is
+ * sealed and the next begun.
  */
 const FILLER = { namespace: '/w/filler', data: 'x'.repeat(60_000) };
 /** Longer than any disk here takes for what one event needs, and shorter than any client's patience. */
