@@ -152,8 +152,7 @@ export class FakeNode {
   openStreams = 0;
   sentMessages = 0;
   private server: RpcServer | undefined;
-  /** Produce streams on which a batch was refused. */
-  private readonly refusing = new Set<DuplexStream<proto.ProduceRequest, proto.ProduceResponse>>();
+  private readonly producing = new Set<DuplexStream<proto.ProduceRequest, proto.ProduceResponse>>();
 
   constructor(actor: number, log: FakeLog) {
     this.actor = actor;
@@ -205,9 +204,10 @@ export class FakeNode {
     await server?.close(0);
   }
 
-  /** Tells those whom it has refused, and who still listen, where the leader is. */
+  /** Tells its producers where the leader is. */
   announce(leader: NonNullable<FakeNode['leader']>): void {
-    for (const stream of this.refusing) this.tell(stream, leader);
+    this.leader = leader;
+    for (const stream of this.producing) this.tell(stream, leader);
   }
 
   private tell(stream: ServerStream<proto.ProduceResponse>, leader: NonNullable<FakeNode['leader']>): void {
@@ -220,6 +220,7 @@ export class FakeNode {
     call: CallContext,
   ): Promise<void> {
     this.openStreams++;
+    this.producing.add(stream);
     call.sendHeaders();
     if (this.leader !== undefined) this.tell(stream, this.leader);
     const answers: Promise<void>[] = [];
@@ -235,10 +236,8 @@ export class FakeNode {
         this.received.push({ count: packed.count, bytes: packed.body.byteLength, stamp });
         const verdict = refusal ?? this.onBatch(packed, position);
         this.arrivals.emit('batch');
-        if (typeof verdict === 'object' && 'failure' in verdict && verdict.failure.code === 'NO_LEADER') {
+        if (typeof verdict === 'object' && 'failure' in verdict && verdict.failure.code === 'NO_LEADER')
           refusal = verdict;
-          this.refusing.add(stream);
-        }
         if (verdict instanceof Promise) {
           answers.push(verdict.then((later) => this.answer(stream, request, later)));
           return undefined;
@@ -248,7 +247,7 @@ export class FakeNode {
       await Promise.all(answers);
     } finally {
       this.openStreams--;
-      this.refusing.delete(stream);
+      this.producing.delete(stream);
     }
   }
 

@@ -4,6 +4,7 @@ import type { proto } from '../../wire/index.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { AnswerWatch } from './answer-watch.js';
 import { type Batch, PendingCall } from './batch.js';
+import { LeaderNews } from './leader-news.js';
 import { LinkKeeper } from './link-keeper.js';
 import type { Numbering } from './numbering.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
@@ -19,12 +20,6 @@ import {
 } from './refusals.js';
 import { SignalledCalls } from './signalled-calls.js';
 
-/** The leader as the node of a link told it last. */
-interface Told extends Pick<proto.LeaderNotice, 'address' | 'isThisNode'> {
-  readonly link: ProduceLink;
-  readonly hasChanged: boolean;
-}
-
 /**
  * Batches, sends, and settles. What is produced within one turn of the event loop, and whatever waits while the window
  * of batches in flight is full, goes into the next batch: no timer ever lingers. A named producer's batches are its
@@ -39,6 +34,7 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly context: ClientContext;
   private readonly keeper: LinkKeeper;
   private readonly answers: AnswerWatch;
+  private readonly news = new LeaderNews();
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
   private window: number;
   /**
@@ -49,7 +45,6 @@ export class BatchSender implements ProduceLinkEvents {
   /** Calls were given up since the last pump. */
   private hasGivenUp = false;
   private lastError: FlotillaError | undefined;
-  private told: Told | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
   /** Settled when every call has its answer. */
   private closing: Deferred<void> | undefined;
@@ -100,10 +95,11 @@ export class BatchSender implements ProduceLinkEvents {
     this.keeper.close();
   }
 
-  onReceipt(_link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
+  onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
     const batch = this.answered(requestId);
     if (batch === undefined) return;
     this.keeper.succeeded();
+    this.news.acknowledged(link);
     this.lastError = undefined;
     this.window = this.widestWindow;
     this.numbering.settle(batch, receipt.incarnation);
@@ -117,6 +113,7 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
+    if (error.uncertain && this.goesToSuccessor(link)) return;
     if (LEADS_NO_MORE.has(error.code) && this.leavesLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
@@ -134,9 +131,9 @@ export class BatchSender implements ProduceLinkEvents {
   onLeader(link: ProduceLink, { address, members, isThisNode }: proto.LeaderNotice): void {
     for (const member of members) this.context.hosts.learn(member);
     this.keeper.leaderKnown(link, address);
-    const hasChanged = this.told?.link === link && this.told.address !== address;
+    const hasChanged = this.news.isChange(link, address);
     if (hasChanged && this.leavesLateLeader(link)) return;
-    this.told = { link, address, isThisNode, hasChanged };
+    this.news.told(link, { address, isThisNode });
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node has passed on what is in flight to the former leader, which may never answer.
     this.answers.end();
@@ -163,22 +160,23 @@ export class BatchSender implements ProduceLinkEvents {
   /** Another node is asked: what is in flight goes there under its old numbers, and is in the stream once. */
   private overdue(): void {
     const link = this.keeper.current;
-    if (link === undefined || this.pending.inFlightCount === 0) return;
-    if (this.told?.link === link && this.told.hasChanged) {
-      const leader = this.told.address;
-      link.close();
-      this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} leads now`, { leader }), true);
-    } else if (this.context.hosts.all.length === 1) {
-      this.answers.begin();
-    } else {
-      this.giveUp(link, `has not answered for ${this.keeper.overdueMs} ms`);
-    }
+    if (link === undefined || this.pending.inFlightCount === 0 || this.goesToSuccessor(link)) return;
+    if (this.context.hosts.all.length === 1) this.answers.begin();
+    else this.giveUp(link, `has not answered for ${this.keeper.overdueMs} ms`);
+  }
+
+  /** What is in flight went to a leader that has been replaced since. Its successor may be the link's own node. */
+  private goesToSuccessor(link: ProduceLink): boolean {
+    const leader = this.news.successor(link);
+    if (leader === undefined) return false;
+    link.close();
+    this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} leads now`, { leader }), true);
+    return true;
   }
 
   /** A leader that has lost its place while it owed an answer for long is cut off: one that hands over is quick. */
   private leavesLateLeader(link: ProduceLink): boolean {
-    const wasLeader = this.told?.link === link && this.told.isThisNode;
-    if (!wasLeader || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
+    if (!this.news.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
     this.giveUp(link, 'has lost its leadership without an answer');
     return true;
   }

@@ -127,6 +127,7 @@ export class LinkKeeper {
     // A node that was down when it was last to be followed may be followed now that it leads again.
     if (address !== this.leader) this.unfollowableUntilMs.delete(address);
     this.leader = address;
+    this.dropNext(address);
     const { state } = this;
     if (state.name === 'draining' && state.link === link && state.listens) {
       this.preferLeader(address);
@@ -144,7 +145,12 @@ export class LinkKeeper {
     this.answerTimeout.gaveUpAfter(this.overdueMs);
     this.avoid(address);
     // A follower may have waited for the very leader that the client was about to go over to.
-    if (this.state.name !== 'draining') return;
+    this.dropNext();
+  }
+
+  /** `next` goes to the node that led when it was opened. Unless that is `leader`, it may be silent by now. */
+  private dropNext(leader?: string): void {
+    if (this.state.name !== 'draining' || this.state.next?.address === leader) return;
     this.state.next?.close();
     this.state = { ...this.state, next: undefined };
   }
@@ -152,18 +158,13 @@ export class LinkKeeper {
   /** The current link is of no use any more. `answers`: its node is up even so. */
   lost(link: ProduceLink, error: FlotillaError, answers = false): void {
     if (error.code === 'FOREIGN_NODE') this.metForeign(error);
+    if (error.leader !== undefined) this.dropNext(error.leader);
     const next = this.state.name === 'draining' ? this.state.next : undefined;
     this.chooseHost(link.address, error, answers);
     // A follower that owed an answer may have waited for its leader: that one is not asked next.
     if (!answers && this.leader !== undefined) this.options.hosts.failed(this.leader);
-    // `next` goes to the node that led when it was opened. Where another one leads, that node may be silent.
-    const stillLeads = error.leader === undefined || error.leader === next?.address;
-    if (next !== undefined && next.endedWith === undefined && stillLeads) {
-      this.take(next);
-    } else {
-      next?.close();
-      this.pause(this.pauseAfter(link, error));
-    }
+    if (next !== undefined && next.endedWith === undefined) this.take(next);
+    else this.pause(this.pauseAfter(link, error));
   }
 
   /** Another node is asked at once, the first time; then after a pause, or as long as the node asks for. */
@@ -191,12 +192,13 @@ export class LinkKeeper {
     }
   }
 
-  /** Goes over to a link that was opened beside the one in use. */
+  /** Goes over to a link that was opened beside the one in use, unless another node leads by now. */
   private goOver(next: ProduceLink): void {
     const { state } = this;
     if (next.endedWith !== undefined) return;
     const isThere = state.name === 'open' && state.link.address === next.address;
-    if (isThere || state.name === 'closed' || (state.name === 'draining' && state.next !== undefined)) {
+    const isUseless = isThere || next.address !== this.leader || state.name === 'closed';
+    if (isUseless || (state.name === 'draining' && state.next !== undefined)) {
       next.close();
     } else if (state.name === 'open' || state.name === 'draining') {
       this.state = { name: 'draining', link: state.link, next, pauseMs: 0, listens: false };
@@ -278,7 +280,9 @@ export class LinkKeeper {
   /** `answers`: the node is up, it only refuses. */
   private chooseHost(address: string, error: FlotillaError, answers: boolean): void {
     const { hosts, followLeader } = this.options;
-    if (error.leader !== undefined && error.leader !== address && this.preferLeader(error.leader)) return;
+    // A follower that lost an answer with its leader may be the successor. A leader that refuses is handing over.
+    const isTaking = error.leader !== address || error.uncertain;
+    if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
     if (error.code === 'TOO_MANY_REQUESTS') return;
     if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);

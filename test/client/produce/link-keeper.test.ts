@@ -169,3 +169,15 @@ test('a leader that could not be reached is not tried again, until it leads anew
   scene.keeper.leaderKnown(link, 'b:1');
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'b:1']);
 });
+
+test('its follower becomes the leader: it stays there, and does not go over to the leader before', async (context) => {
+  const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
+  const link = await scene.opened();
+  scene.keeper.leaderKnown(link, 'b:1');
+  const former = await scene.stands();
+  scene.keeper.leaderKnown(link, 'a:1');
+  assert.equal(former.closed, true);
+  scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 leads now', { leader: 'a:1' }), true);
+  scene.tick(LIMITS.clientBackoffMaxMs);
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1', 'a:1']);
+});

@@ -47,3 +47,18 @@ test('a producer does not go over to the leader that its silent follower has wai
   assert.equal((await clientOf(nodes).produce({ namespace: '/a' })).eventId.actor, 3);
   assert.equal(leader.received.length, 0);
 });
+
+for (const verdict of ['ignore', { failure: { code: 'OUTCOME_UNKNOWN' } }] as const)
+  test(`a follower succeeds its leader and ${verdict === 'ignore' ? 'says no more' : 'lacks an outcome'}`, async () => {
+    const { nodes } = await cluster(3);
+    const [follower, former] = nodes;
+    assert.ok(follower !== undefined && former !== undefined);
+    follower.leader = { actorId: 2, address: former.address, members: [] };
+    former.onBatch = () => 'ignore';
+    follower.onBatch = (_, position) => {
+      if (position > 0) return 'append';
+      follower.announce({ actorId: 1, address: follower.address, members: [] });
+      return verdict;
+    };
+    assert.equal((await clientOf(nodes).produce({ namespace: '/a' })).eventId.actor, 1);
+  });
