@@ -181,6 +181,8 @@ export const LIMITS = {
   talliedNamespaceBytes: 4 * MiB,
   /** A message ends with the batch, or a group's event, that reaches this: the C library gives back twice that. */
   readResponseBytes: 128 * KiB,
+  /** A reader gets a larger batch as plain events, in many messages: what it has not read yet stays small so. */
+  readWholeBatchBytes: 2 * MiB,
   /** Such messages that a node keeps for tails that select the same, and the events of each. */
   sharedTailSteps: 16,
   sharedTailEvents: 2048,
@@ -263,8 +265,8 @@ export const LIMITS = {
   vouchers: 64,
   /** Members that have not caught up yet; further nodes wait for their turn. */
   learners: 16,
-  /** A message of a term so far ahead is refused: no cluster holds as many elections, and terms must not run out. */
-  termsAhead: 2 ** 32,
+  /** A peer's term, commit index or boot counter is refused where it is further ahead: counters must not run out. */
+  longestJump: 2 ** 32,
   /** Small messages to one peer that wait for its connection; further ones are dropped, as a lost packet would be. */
   peerControlBytes: 1 * MiB,
   /** The same for appends and forwarded batches. */

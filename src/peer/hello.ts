@@ -99,9 +99,12 @@ export function checkAddressee(
 /**
  * Throws ROLLED_BACK where the caller's data is older than it was when it was last seen. A folder that was put back
  * counts its starts on from an older number, so that the start that was seen here is ahead of it, or is another one of
- * that number.
+ * that number. Throws FOREIGN_NODE where it can't have been started as often as it says.
  */
-export function requireLaterBoot({ actor, bootCounter, boots }: Hello, lastBoot: Boot): void {
+export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'boots'>, lastBoot: Boot): void {
+  const { actor, bootCounter, boots } = hello;
+  if (bootCounter > lastBoot.bootCounter + LIMITS.longestJump)
+    throw foreign(`actor ${actor} says it is at start ${bootCounter}, which can't follow ${lastBoot.bootCounter}`);
   const seen = boots.at(lastBoot.bootCounter - bootCounter - 1);
   if (bootCounter >= lastBoot.bootCounter && (seen === undefined || seen === lastBoot.bootId)) return;
   throw new FlotillaError(

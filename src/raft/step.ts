@@ -18,7 +18,9 @@ import type { FollowerRole, ServerState } from './server-state.js';
  */
 export function requirePlausible({ term, log, role }: ServerState, from: ActorId, message: Message): void {
   const refused = (why: string): FlotillaError => invalidArgument(`message of actor ${from}: ${why}`);
-  if (message.term > term + LIMITS.termsAhead) throw refused(`term ${message.term} can't have come after ${term}`);
+  if (message.term > term + LIMITS.longestJump) throw refused(`term ${message.term} can't have come after ${term}`);
+  if (message.type === 'heartbeat' && message.commitIndex > log.lastIndex + LIMITS.longestJump)
+    throw refused(`entry ${message.commitIndex} can't have been acknowledged by a log that ends at ${log.lastIndex}`);
   const isAcknowledgement =
     message.type === 'append-result' && message.accepted && message.term === term && role.name === 'leader';
   if (isAcknowledgement && message.index > log.lastIndex)

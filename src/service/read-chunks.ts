@@ -23,8 +23,8 @@ export class ReaderStalled {
 
 /**
  * Collects what a reader gets into messages of a fair size. A batch that is wanted whole goes out as it is stored,
- * where the reader takes it so; what a filter or a limit cuts out of one goes out as plain events. While the reader's
- * pace is waited for, what adds rejects with {@link ReaderStalled}.
+ * where the reader takes it so; a very large one, and what a filter or a limit cuts out of one, go out as plain events.
+ * While the reader's pace is waited for, what adds rejects with {@link ReaderStalled}.
  */
 export class ReadChunks {
   private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
@@ -58,7 +58,8 @@ export class ReadChunks {
   add(batch: StoredBatch, selection: Selection): Promise<void> | undefined {
     if (selection === 'none') return undefined;
     const whole = selection === 'all' && batch.header.count <= this.remaining;
-    return whole && this.plan.packed ? this.addBatch(batch) : this.addEvents(batch, selection);
+    const isPacked = this.plan.packed && batch.bytes.byteLength <= LIMITS.readWholeBatchBytes;
+    return whole && isPacked ? this.addBatch(batch) : this.addEvents(batch, selection);
   }
 
   private addBatch(batch: StoredBatch): Promise<void> | undefined {

@@ -56,6 +56,28 @@ test(
   }),
 );
 
+test(
+  'a tail that is not read holds some megabytes in the client, also of the largest batches',
+  withReadyCluster({ nodes: 1 }, async (cluster, context) => {
+    const client = cluster.client();
+    const batch = Array.from({ length: 15 }, () => ({ namespace: '/large', data: Buffer.alloc(MiB, 'x') }));
+    for (let sent = 0; sent < 3; sent++) await client.append(batch);
+    const tail = client.tail();
+    await tail.next();
+    const node = cluster.node(1);
+    let sent = -1;
+    await until('the node sends no more', async () => {
+      const before = sent;
+      sent = await metric(node, 'flotilla_events_out_total');
+      return sent === before;
+    });
+    context.diagnostic(`${sent} events of 1 MiB were sent`);
+    for (let read = 1; read < 45; read++) assert.equal((await tail.next()).value?.counter, read + 1);
+    await tail.return();
+    assert.ok(sent < 15, `${sent} MiB are with the client, or on their way`);
+  }),
+);
+
 /** A consumer whose connection takes the first 64 KiB, as HTTP/2 has it, and nothing more. */
 function readNothing(node: ClusterNode, request: Partial<proto.ReadRequest>): ClientHttp2Session {
   const session = connect(`http://${node.address}`);

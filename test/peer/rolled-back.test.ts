@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex, type Member } from '../../src/base/index.js';
+import { actorId, LIMITS, logIndex, type Member } from '../../src/base/index.js';
+import { requireLaterBoot } from '../../src/peer/hello.js';
 import {
   GROUP,
   heartbeat,
@@ -98,4 +99,11 @@ test('a fetch brings records of another member, and a stranger gets none', async
   await assert.rejects(stranger.links.fetchFrom(two.actor, GROUP, { from: logIndex(2), to: logIndex(3) }), {
     code: 'FOREIGN_NODE',
   });
+});
+
+test('a boot counter that has jumped further than any can is refused, and is not called a rollback', () => {
+  const lastBoot = { bootCounter: 5, bootId: BOOTS[1] ?? '' };
+  const after = (starts: number) => ({ actor: actorId(2), bootCounter: 5 + starts, boots: BOOTS });
+  requireLaterBoot(after(LIMITS.longestJump), lastBoot);
+  assert.throws(() => requireLaterBoot(after(LIMITS.longestJump + 1), lastBoot), { code: 'FOREIGN_NODE' });
 });

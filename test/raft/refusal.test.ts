@@ -27,8 +27,8 @@ test('a message of an impossible term is refused, and so is the acknowledgement 
     hintTerm: term(0),
   });
   const from = cluster.node(2).self;
-  core.requirePlausible(from, ahead(LIMITS.termsAhead));
-  assert.throws(() => core.requirePlausible(from, ahead(LIMITS.termsAhead + 1)), {
+  core.requirePlausible(from, ahead(LIMITS.longestJump));
+  assert.throws(() => core.requirePlausible(from, ahead(LIMITS.longestJump + 1)), {
     code: 'INVALID_ARGUMENT',
     message: /term 4294967298/,
   });
@@ -37,4 +37,13 @@ test('a message of an impossible term is refused, and so is the acknowledgement 
     code: 'INVALID_ARGUMENT',
     message: /is not in this/,
   });
+});
+
+test('a heartbeat with an impossible commit index is refused', () => {
+  const cluster = new Cluster([1, 2, 3]);
+  cluster.elect(1);
+  const { core } = cluster.node(2);
+  const commitIndex = logIndex(core.lastIndex + LIMITS.longestJump + 1);
+  const heartbeat = { type: 'heartbeat', term: core.term, commitIndex, round: 0, quiesce: false } as const;
+  assert.throws(() => core.requirePlausible(cluster.node(1).self, heartbeat), { code: 'INVALID_ARGUMENT' });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LogIndex, logIndex, type Term } from '../../src/base/index.js';
+import { type ActorId, type LogIndex, logIndex, type Term } from '../../src/base/index.js';
 import { AdmissionQueue } from '../../src/group/admission-queue.js';
 import type { GroupParts } from '../../src/group/group-parts.js';
 import { Proposer } from '../../src/group/proposer.js';
@@ -14,6 +14,7 @@ import {
   RaftCore,
 } from '../../src/raft/index.js';
 import { appendConfiguration } from '../../src/raft/leader.js';
+import { isQuorum } from '../../src/raft/quorum.js';
 import { ServerState } from '../../src/raft/server-state.js';
 import { HostClock } from '../../src/sim/time.js';
 import { TwoSlotFile } from '../../src/storage/disk/two-slot-file.js';
@@ -40,6 +41,14 @@ export function coreOf(stream: Stream): RaftCore {
   const { core } = partsOf(stream);
   assert(core instanceof RaftCore, 'a group keeps consensus in `core`');
   return core;
+}
+
+/** A leader has heard a majority lately, by the time of its last input. */
+export function holdsLease(stream: Stream): boolean {
+  const { role, self, nowMs, configuration, commitIndex, settings } = serverOf(stream);
+  if (role.name !== 'leader' || role.transfer !== undefined || commitIndex < role.noopIndex) return false;
+  const heardMs = (actor: ActorId): number => (actor === self ? nowMs : (role.progress.get(actor)?.lastHeardMs ?? 0));
+  return isQuorum(configuration, (actor) => nowMs - heardMs(actor) < settings.electionTimeoutMs / 8);
 }
 
 export function queueOf(stream: Stream): AdmissionQueue<StreamCommand, StreamMachine> {

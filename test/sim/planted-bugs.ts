@@ -1,5 +1,15 @@
 import assert from 'node:assert/strict';
-import { admissionOf, commit, coreOf, goOnAsIfCommitted, markEarly, partsOf, serverOf, utcMsOf } from './insides.js';
+import {
+  admissionOf,
+  commit,
+  coreOf,
+  goOnAsIfCommitted,
+  holdsLease,
+  markEarly,
+  partsOf,
+  serverOf,
+  utcMsOf,
+} from './insides.js';
 import type { Planted } from './planted-bug.js';
 import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.js';
 import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';
@@ -155,6 +165,16 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
+  /** Section 6.4.1: the lease is measured by the time of the last input, which a pause has made old. */
+  'a leader that wakes from a pause trusts its lease': {
+    foundWith: 24,
+    bug: {
+      started(stream) {
+        const ask = stream.group.confirmReadIndex.bind(stream.group);
+        stream.group.confirmReadIndex = () => (holdsLease(stream) ? Promise.resolve(stream.group.commitIndex) : ask());
+      },
+    },
+  },
   /** A crash in between, and the log looks as if it had lost its end. */
   'the marker is ahead of the log': {
     foundWith: 23,
@@ -194,6 +214,14 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: {
       started(stream) {
         stream.group.time.reachedMs = () => utcMsOf(stream);
+      },
+    },
+  },
+  'a leader stamps events by its own clock': {
+    foundWith: 24,
+    bug: {
+      started(stream) {
+        stream.group.time.stamp = () => ({ timestampMs: utcMsOf(stream), appendedMs: utcMsOf(stream) });
       },
     },
   },
