@@ -25,10 +25,10 @@ import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
 import type { LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
-import { DEFAULT_GROUP, type HostedStream, incarnationOf, type Stream } from '../stream/index.js';
+import { DEFAULT_GROUP, type HostedStream, incarnationOf, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
-import { checkPackedBody, type IndexedMembership, NodeKey, type VersionRange } from '../wire/index.js';
+import { checkingPackedBody, type IndexedMembership, NodeKey, type VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
 import { KnownCluster } from './known-cluster.js';
 import type { NodeSecurity } from './node-security.js';
@@ -125,6 +125,7 @@ export class ClusterMember {
     versions.follow(stored.activeVersion);
     const logger = logging.logger('peer');
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
+    const checks = new ReadTurns(systemClock);
     const links: PeerLinks = new PeerLinks({
       self,
       clusterId,
@@ -136,7 +137,7 @@ export class ClusterMember {
       former: instancesBefore(recovered),
       membership: { versions: () => versions.range, vouchers: () => known.vouchers, confirmed },
       events: countedEvents(metrics, () => replication),
-      checkBody: (body) => checkPackedBody(body, { eventDataBytes: config.eventDataBytes }),
+      checkBody: (body) => inTurns(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
       // A peer says where it is: perhaps elsewhere than the cluster's state does.
       onCaller: () => {
         replication.peerCalled();

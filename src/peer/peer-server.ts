@@ -1,6 +1,7 @@
 import { type ActorId, type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
 import { compileConditions } from '../event/index.js';
 import type { Logger } from '../group/index.js';
+import type { Proposed } from '../machine/index.js';
 import type { CallContext, ChannelSecurity, DuplexStream } from '../rpc/index.js';
 import type { PeerEvents } from '../stream/index.js';
 import {
@@ -27,8 +28,11 @@ export interface PeerServerOptions {
   readonly clusterId: string;
   readonly self: Member;
   readonly events: PeerEvents;
-  /** Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE where a client's batch would be refused for it. */
-  readonly checkBody: (body: PackedBody) => void;
+  /**
+   * Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE where a client's batch would be refused for it. Returns a promise of
+   * the verdict where that takes several turns.
+   */
+  readonly checkBody: (body: PackedBody) => Promise<void> | void;
   /**
    * Called with what this node can't survive: a peer sends what only a newer version knows, or says that this node's
    * data is older than it was.
@@ -118,37 +122,42 @@ export class PeerServer {
       if (underWay >= LIMITS.pendingProposals)
         throw new FlotillaError('TOO_MANY_REQUESTS', 'more batches are under way than a node may forward');
       underWay++;
-      this.propose(inbound.caller.actor, request).then(
-        (outcome) => {
-          underWay--;
-          void stream.send({ requestId: request.requestId, outcome });
-        },
-        (error: unknown) => inbound.end(error),
-      );
-      return undefined;
+      const answer = (proposed: Promise<Proposed>): void =>
+        void outcomeOf(proposed).then(
+          (outcome) => {
+            underWay--;
+            void stream.send({ requestId: request.requestId, outcome });
+          },
+          (error: unknown) => inbound.end(error),
+        );
+      return this.propose(inbound.caller.actor, request, answer);
     });
     await this.lasting(inbound, received);
   }
 
-  /** What became of a forwarded batch. Rejects only with a defect, which ends the stream. */
-  private async propose(from: ActorId, request: proto.ForwardRequest): Promise<ForwardOutcome> {
-    const { group, packed, producer, conditions } = request;
+  /** Returns a promise while a large batch is checked: those behind it wait, and so keep their order. */
+  private propose(
+    from: ActorId,
+    { group, packed, producer, conditions }: proto.ForwardRequest,
+    answer: (proposed: Promise<Proposed>) => void,
+  ): Promise<void> | undefined {
+    const refuse = (error: unknown): void => answer(Promise.reject(error));
     try {
       if (packed === undefined) throw new FlotillaError('INVALID_ARGUMENT', 'packed: is missing');
-      // The node that took the batch in has checked it, too; but what enters the log here stays, whatever that node is.
-      this.options.checkBody(packed);
       const batch = {
         body: packed,
         stamp: stampFromPeer(producer),
         conditions: compileConditions(conditionsFromProto(conditions)),
       };
-      const proposed = this.options.events.onForward(from, groupId(group), batch);
-      const { firstCounter, actor, index, term } = await proposed;
-      return { $case: 'proposed', value: { firstCounter, logIndex: index, term, actorId: actor } };
+      const propose = (): void => answer(this.options.events.onForward(from, groupId(group), batch));
+      // The node that took the batch in has checked it, too; but what enters the log here stays, whatever that node is.
+      const checking = this.options.checkBody(packed);
+      if (checking instanceof Promise) return checking.then(propose).catch(refuse);
+      propose();
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
-      return { $case: 'failure', value: { code: error.code, message: error.message } };
+      refuse(error);
     }
+    return undefined;
   }
 
   /** A client's call that the caller has passed on; each such stream stands by itself. */
@@ -233,6 +242,17 @@ export class PeerServer {
       if (!expected) this.options.logger.warn({ peer: inbound.caller.actor, error }, 'a stream from a peer was ended');
       throw error;
     }
+  }
+}
+
+/** What became of a forwarded batch. Rejects only with a defect, which ends the stream. */
+async function outcomeOf(proposed: Promise<Proposed>): Promise<ForwardOutcome> {
+  try {
+    const { firstCounter, actor, index, term } = await proposed;
+    return { $case: 'proposed', value: { firstCounter, logIndex: index, term, actorId: actor } };
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    return { $case: 'failure', value: { code: error.code, message: error.message } };
   }
 }
 

@@ -9,9 +9,18 @@ import {
   logIndex,
   type Work,
 } from '../base/index.js';
-import { type AppendCondition, type EventId, formatEventId } from '../event/index.js';
-import { type Guard, later, type NewestEvent, RecentEvents } from '../machine/stream/index.js';
-import { type BodyReader, batchesOf, type LogRecord, lastEventsOf, openStoredBatch } from '../wire/index.js';
+import { type AppendCondition, type EventId, formatEventId, type LastEvent } from '../event/index.js';
+import { type Guard, later, type NewestEvent, RecentEvents, UnplacedEvents } from '../machine/stream/index.js';
+import {
+  type BodyReader,
+  batchesOf,
+  type LogRecord,
+  lastEventsOf,
+  openBody,
+  openingBody,
+  openingStoredBatch,
+  type PackedBody,
+} from '../wire/index.js';
 import { GlobReads } from './glob-reads.js';
 import type { LogMatches, NamedEvent, StreamLog } from './ports.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
@@ -19,6 +28,9 @@ import { firstOf, type StreamGroup } from './stream-group.js';
 
 /** Where no conditions were met for so many records, those who append do without the trouble. */
 const UNUSED_RECORDS = 65_536;
+
+/** A batch that is no larger is looked into at once, which takes some milliseconds at most. */
+const SMALL_BATCH = { events: 2048, bytes: 512 * 1024 };
 
 export interface ConditionLookupOptions {
   readonly group: StreamGroup;
@@ -47,8 +59,24 @@ export class ConditionLookup {
   }
 
   /** Whether there was one lately: those who append without any have to say what they append then. */
-  get areInUse(): boolean {
+  private get areInUse(): boolean {
     return this.options.group.state.appliedIndex < this.lookedAt + UNUSED_RECORDS;
+  }
+
+  /** Whether a batch is one for {@link lastEventsInTurns}. */
+  takesTurns(body: PackedBody): boolean {
+    return !isSmall(body) && this.areInUse;
+  }
+
+  /** What later conditions need to know of a small batch; undefined for a large one, and where none are in use. */
+  lastEventsAtOnce(body: PackedBody): readonly LastEvent[] | undefined {
+    if (!this.areInUse || !isSmall(body)) return undefined;
+    return body.count === 0 ? [] : [...lastEventsOf(openBody(body.body))].flat();
+  }
+
+  /** The same of a large batch. */
+  async lastEventsInTurns({ body }: PackedBody): Promise<UnplacedEvents> {
+    return await inTurns(this.turns, sortingIn(body));
   }
 
   /**
@@ -143,9 +171,11 @@ export class ConditionLookup {
       if (record.kind !== 'events') continue;
       for (const batch of batchesOf(record)) {
         const { baseCounter, actor } = batch.header;
-        this.recent.add(lastEventsOf(openStoredBatch(batch)), { index: record.index, baseCounter, actor });
+        for (const events of lastEventsOf(yield* openingStoredBatch(batch))) {
+          this.recent.add(events, { index: record.index, baseCounter, actor });
+          yield;
+        }
       }
-      yield;
     }
   }
 
@@ -176,14 +206,28 @@ export class ConditionLookup {
   }
 }
 
+function isSmall({ count, body }: PackedBody): boolean {
+  return count <= SMALL_BATCH.events && body.byteLength <= SMALL_BATCH.bytes;
+}
+
+function* sortingIn(body: Uint8Array): Work<UnplacedEvents> {
+  const events = new UnplacedEvents();
+  for (const slice of lastEventsOf(yield* openingBody(body))) {
+    events.add(slice);
+    yield;
+  }
+  return events;
+}
+
 /** Of each batch the last event of each namespace and type that a condition names. */
 function* lastOf(found: LogMatches, { namespaces, types }: AppendCondition): Work<NamedEvent[]> {
   const events: NamedEvent[] = [];
   const take = function* (body: BodyReader, idOf: (position: number) => EventId): Work<void> {
-    for (const { namespace, type, position } of lastEventsOf(body)) {
-      if (types.includes(type) && namespaces.matches(namespace)) events.push({ namespace, id: idOf(position) });
-      yield;
-    }
+    for (const slice of lastEventsOf(body))
+      for (const { namespace, type, position } of slice) {
+        if (types.includes(type) && namespaces.matches(namespace)) events.push({ namespace, id: idOf(position) });
+        yield;
+      }
   };
   if (found.kind === 'events') {
     for (const pack of found.gathered) {
@@ -195,7 +239,8 @@ function* lastOf(found: LogMatches, { namespaces, types }: AppendCondition): Wor
     if (record.kind !== 'events') continue;
     for (const batch of batchesOf(record)) {
       const { baseCounter, actor } = batch.header;
-      yield* take(openStoredBatch(batch), (position) => ({ counter: counter(baseCounter + position), actor }));
+      const body = yield* openingStoredBatch(batch);
+      yield* take(body, (position) => ({ counter: counter(baseCounter + position), actor }));
     }
   }
   return events;

@@ -11,7 +11,6 @@ import {
   type PackedBody,
   packBody,
 } from '../wire/index.js';
-import { BatchLine } from './batch-line.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
 import type { StreamGroup } from './stream-group.js';
 import { shortReason, systemCopy } from './system-copy.js';
@@ -34,8 +33,8 @@ export interface EventChecksOptions {
 
 /**
  * Holds the events of batches against what their stream asks of them, on its leader: so the verdict is one, and rests
- * on the settings that stand before the batch in the log. Batches are looked at one after the other and keep their
- * order; all of it takes a part of each turn of the event loop.
+ * on the settings that stand before the batch in the log. It looks at one batch at a time, and
+ * takes a part of each turn of the event loop.
  */
 export class EventChecks {
   private readonly group: StreamGroup;
@@ -43,22 +42,16 @@ export class EventChecks {
   /** What {@link compiled} was made of. */
   private validation: Validation | undefined;
   private compiled: readonly CompiledSchema[] = [];
-  private readonly line = new BatchLine();
 
   constructor({ group, turns }: EventChecksOptions) {
     this.group = group;
     this.turns = turns;
   }
 
-  /** Whether a batch has to be looked at, or has to wait for those before it. */
+  /** Whether a batch has to be looked at. */
   areNeededFor({ body }: PackedBody): boolean {
     const { role, state } = this.group;
-    return !this.line.isEmpty || (role === 'leader' && state.machine.validation !== undefined) || isNameless(body);
-  }
-
-  /** `isStored`: else none of its events is kept as a dead letter. Rejects with TOO_MANY_REQUESTS. */
-  async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
-    return await this.line.run(body.body.byteLength, () => this.checkNext(body, isStored));
+    return (role === 'leader' && state.machine.validation !== undefined) || isNameless(body);
   }
 
   /** Throws INVALID_ARGUMENT where one of the schemas is none, or asks for what has no bound. */
@@ -66,7 +59,8 @@ export class EventChecks {
     await inTurns(this.turns, compilingNew(schemas, field));
   }
 
-  private async checkNext(body: PackedBody, isStored: boolean): Promise<CheckedBatch> {
+  /** `isStored`: else none of its events is kept as a dead letter. */
+  async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
     if (this.group.role !== 'leader') return { validation: ELSEWHERE, body };
     const { validation } = this.group.state.machine;
     if (validation !== this.validation) {

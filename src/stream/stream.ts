@@ -1,12 +1,5 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
-import {
-  DEAD_LETTERS_FLAG,
-  type Event,
-  type LastEvent,
-  type NamespaceFilter,
-  type NewEvent,
-  NO_PRODUCER,
-} from '../event/index.js';
+import { DEAD_LETTERS_FLAG, type Event, type NamespaceFilter, type NewEvent, NO_PRODUCER } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
@@ -24,23 +17,26 @@ import {
   type SettingsChanges,
   type StreamMachine,
   settingsCommand,
+  type UnplacedEvents,
   type ValidationChanges,
 } from '../machine/stream/index.js';
-import { batchesOf, lastEventsOf, openBody, openStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Arrivals } from './arrivals.js';
+import { BatchLine } from './batch-line.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked-copies.js';
 import { Webhooks } from './consumers/webhooks.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
 import type { Descendant } from './descent.js';
-import { deadLettersIn, EventChecks } from './event-checks.js';
+import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import { GlobReads } from './glob-reads.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { LogPositions } from './log-positions.js';
 import { LogTimeKeeper } from './log-time-keeper.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
+import { inTurns } from './read-turns.js';
 import { RecentParents } from './recent-parents.js';
 import { Retention } from './retention.js';
 import { firstOf, type StreamGroup, type StreamOptions } from './stream-group.js';
@@ -71,6 +67,7 @@ export class Stream {
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
   private readonly checks: EventChecks;
+  private readonly line = new BatchLine();
   private readonly recentParents = new RecentParents();
   /** Its consumer groups. */
   readonly consumers: Consumers;
@@ -158,7 +155,9 @@ export class Stream {
         'PERMISSION_DENIED',
         `only producer "${writer}" writes to this stream, and what it stores`,
       );
-    const { refusal } = this.checks.areNeededFor(body) ? await this.checks.check(body, false) : {};
+    const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
+    const isChecked = !this.line.isEmpty || this.checks.areNeededFor(body);
+    const { refusal } = isChecked ? await this.line.run(body.body.byteLength, check) : {};
     if (refusal !== undefined) throw refusal;
     if (this.group.role !== 'leader')
       throw new FlotillaError('NOT_LEADER', 'this node does not lead any more; nothing was done: try again');
@@ -173,7 +172,8 @@ export class Stream {
     if (this.state.validation?.deadLetters !== true || index <= this.first.index) return [];
     const [record] = await this.group.read(index, index, 1);
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
-    return batch?.header.flags === DEAD_LETTERS_FLAG ? deadLettersIn(openStoredBatch(batch)) : [];
+    if (batch?.header.flags !== DEAD_LETTERS_FLAG) return [];
+    return deadLettersIn(await inTurns(this.options.budget.turns, openingStoredBatch(batch)));
   }
 
   /** Appends a batch that another node took in. It is not passed on a second time. */
@@ -202,10 +202,10 @@ export class Stream {
       throw new FlotillaError('NOT_READY', 'the stream has just been made, and takes events in a moment: try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
-      const check = sent.count > 0 && this.checks.areNeededFor(sent) ? await this.checks.check(sent) : undefined;
+      const { check, unplaced } = this.goesInLine(sent) ? await this.lookInLine(sent) : {};
       const body = check?.body ?? sent;
       if (conditions.length > 0) guard = await this.conditions.look(conditions, guard);
-      const lastEvents = this.conditions.areInUse ? lastEventsIn(body) : undefined;
+      const lastEvents = unplaced ?? this.conditions.lastEventsAtOnce(body);
       try {
         return await propose(appendCommand(actor, { body, stamp, lastEvents, progress, check, guard, isOwn }));
       } catch (error) {
@@ -213,6 +213,20 @@ export class Stream {
         if (!isOutdated || tries === LIMITS.appendTries) throw error;
       }
     }
+  }
+
+  /** A batch that takes time to look at keeps its place: those behind it wait for it. */
+  private goesInLine(body: PackedBody): boolean {
+    return body.count > 0 && (!this.line.isEmpty || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
+  }
+
+  private lookInLine(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
+    const { checks, conditions } = this;
+    return this.line.run(sent.body.byteLength, async () => {
+      const check = await checks.check(sent);
+      const { body } = check;
+      return { check, unplaced: conditions.takesTurns(body) ? await conditions.lastEventsInTurns(body) : undefined };
+    });
   }
 
   /**
@@ -274,8 +288,4 @@ export class Stream {
     while (id === 0 || this.state.producers.get(id) !== undefined) id = (id + 1) % 2 ** 53;
     return id;
   }
-}
-
-function lastEventsIn({ body, count }: PackedBody): readonly LastEvent[] {
-  return count === 0 ? [] : lastEventsOf(openBody(body));
 }

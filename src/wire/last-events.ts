@@ -2,15 +2,26 @@ import { LIMITS } from '../base/index.js';
 import type { LastEvent } from '../event/index.js';
 import type { BodyReader } from './batch-body.js';
 
-/** The last event of each namespace and type in a batch, in no order. */
-export function lastEventsOf(reader: BodyReader): LastEvent[] {
+/** What is done with so many events of the longest names takes some milliseconds. */
+const SLICE_EVENTS = 256;
+
+/**
+ * The last event of each namespace and type in a batch, a slice of the batch at a time: other work may go first between
+ * two. Earlier events come in earlier slices, and in no order within one.
+ */
+export function* lastEventsOf(reader: BodyReader): Generator<LastEvent[], void, void> {
   const { count, namespaces, columns } = reader;
-  if (namespaces.length === 1 && (columns.types?.distinct.length ?? 1) === 1)
-    return [{ namespace: reader.namespaceOf(0), type: reader.typeOf(0) ?? '', position: count - 1 }];
+  const isUniform = namespaces.length === 1 && columns.types?.index === undefined;
+  for (let from = isUniform ? count - 1 : 0; from < count; from += SLICE_EVENTS)
+    yield lastEventsBetween(reader, from, Math.min(count, from + SLICE_EVENTS));
+}
+
+function lastEventsBetween(reader: BodyReader, from: number, end: number): LastEvent[] {
   const found: LastEvent[] = [];
   const met = new Set<number>();
-  for (let position = count - 1; position >= 0; position--) {
-    const pair = reader.namespaceIndexOf(position) * LIMITS.eventsPerBatch + (columns.types?.index?.[position] ?? 0);
+  for (let position = end - 1; position >= from; position--) {
+    const type = reader.columns.types?.index?.[position] ?? 0;
+    const pair = type * LIMITS.eventsPerBatch + reader.namespaceIndexOf(position);
     if (met.has(pair)) continue;
     met.add(pair);
     found.push({ namespace: reader.namespaceOf(position), type: reader.typeOf(position) ?? '', position });

@@ -1,8 +1,15 @@
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { assert, invalidArgument, LIMITS, viewOf, writeUint64 } from '../base/index.js';
+import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../base/index.js';
 import { checkAttributes, checkDataSize, type EventLimits, type NewEvent, namespaceProblem } from '../event/index.js';
-import { BODY_COLUMNS, BODY_VERSION, type BodyReader, openBody, PARENT_BYTES, type TextColumn } from './batch-body.js';
+import {
+  BODY_COLUMNS,
+  BODY_VERSION,
+  type BodyReader,
+  openingBody,
+  PARENT_BYTES,
+  type TextColumn,
+} from './batch-body.js';
 import { malformed } from './body-cursor.js';
 
 /** An encoded body on its way in: what the leader stamps a header onto. */
@@ -172,26 +179,39 @@ function sortedPairs(metadata: ReadonlyMap<string, string>): string[] {
  * Checks a packed body where it enters from a client: afterwards it is as good as one that this node packed itself from
  * events that passed `checkNewEvent`, byte for byte. Throws INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for an event's data.
  */
-export function checkPackedBody({ body, count, checksum }: PackedBody, limits: EventLimits): void {
+export function checkPackedBody(packed: PackedBody, limits: EventLimits): void {
+  finish(checkingPackedBody(packed, limits));
+}
+
+/** So many texts or events are checked without an interruption. */
+const CHECKS_AT_ONCE = 256;
+
+function endsStep(at: number): boolean {
+  return at % CHECKS_AT_ONCE === CHECKS_AT_ONCE - 1;
+}
+
+/** {@link checkPackedBody}, with places to interrupt it. */
+export function* checkingPackedBody({ body, count, checksum }: PackedBody, limits: EventLimits): Work<void> {
   const actual = crc32(body);
   if (checksum !== actual)
     throw invalidArgument(`packed.checksum: it is ${checksum}, but the body's CRC-32 is ${actual}`);
-  const reader = openBody(body);
+  const reader = yield* openingBody(body);
   if (reader.count !== count)
     throw invalidArgument(`packed.count: it is ${count}, but the body has ${reader.count} events`);
   const { namespaces, types, contentTypes, parents, metadata } = reader.columns;
-  checkTexts(namespaces, count, 'namespaces');
-  checkNamespaces(reader);
+  yield* checkTexts(namespaces, count, 'namespaces');
+  yield* checkNamespaces(reader);
   checkData(reader, limits);
-  if (types !== undefined) checkOptionalTexts(types, count, 'types');
-  if (contentTypes !== undefined) checkOptionalTexts(contentTypes, count, 'content types');
+  if (types !== undefined) yield* checkOptionalTexts(types, count, 'types');
+  if (contentTypes !== undefined) yield* checkOptionalTexts(contentTypes, count, 'content types');
   if (parents !== undefined) checkParents(reader);
-  if (metadata !== undefined) checkMetadata(metadata);
-  if (types !== undefined || contentTypes !== undefined || metadata !== undefined) checkEachAttributes(reader);
+  if (metadata !== undefined) yield* checkMetadata(metadata);
+  if (types !== undefined || contentTypes !== undefined || metadata !== undefined) yield* checkEachAttributes(reader);
 }
 
-function checkNamespaces(reader: BodyReader): void {
+function* checkNamespaces(reader: BodyReader): Work<void> {
   for (const [index, namespace] of reader.namespaces.entries()) {
+    if (endsStep(index)) yield;
     const problem = namespace === '' ? undefined : namespaceProblem(namespace);
     if (problem === undefined) continue;
     let position = 0;
@@ -216,7 +236,7 @@ function checkData(reader: BodyReader, limits: EventLimits): void {
 /**
  * Distinct texts must be that, used, and in the order of their first appearance: there is one way to write a column.
  */
-function checkTexts({ distinct, index }: TextColumn, count: number, what: string): void {
+function* checkTexts({ distinct, index }: TextColumn, count: number, what: string): Work<void> {
   if (index === undefined) return;
   let seen = 0;
   for (let position = 0; position < count; position++) {
@@ -225,12 +245,17 @@ function checkTexts({ distinct, index }: TextColumn, count: number, what: string
     if (text === seen) seen++;
   }
   if (seen !== distinct.length) throw malformed(`${what} have texts that no event uses`);
-  if (new Set(distinct).size !== distinct.length) throw malformed(`${what} have the same text twice`);
+  const met = new Set<string>();
+  for (const [at, text] of distinct.entries()) {
+    met.add(text);
+    if (endsStep(at)) yield;
+  }
+  if (met.size !== distinct.length) throw malformed(`${what} have the same text twice`);
 }
 
-function checkOptionalTexts(column: TextColumn, count: number, what: string): void {
+function* checkOptionalTexts(column: TextColumn, count: number, what: string): Work<void> {
   if (column.distinct.length === 1 && column.distinct[0] === '') throw malformed(`${what} are a column without any`);
-  checkTexts(column, count, what);
+  yield* checkTexts(column, count, what);
 }
 
 function checkParents(reader: BodyReader): void {
@@ -238,9 +263,10 @@ function checkParents(reader: BodyReader): void {
   throw malformed('parents are a column without any');
 }
 
-function checkMetadata(metadata: readonly (readonly string[] | undefined)[]): void {
+function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): Work<void> {
   if (metadata.every((pairs) => pairs === undefined)) throw malformed('metadata is a column without any');
   for (const [position, pairs = []] of metadata.entries()) {
+    if (endsStep(position)) yield;
     for (let at = 2; at < pairs.length; at += 2) {
       if ((pairs[at - 2] ?? '') >= (pairs[at] ?? ''))
         throw malformed(`metadata of event ${position} is not sorted by key, each once`);
@@ -248,12 +274,13 @@ function checkMetadata(metadata: readonly (readonly string[] | undefined)[]): vo
   }
 }
 
-function checkEachAttributes(reader: BodyReader): void {
+function* checkEachAttributes(reader: BodyReader): Work<void> {
   const { types, contentTypes } = reader.columns;
   // Without metadata most events repeat a few pairs of type and content type.
   const checked = new Set<number>();
   for (let position = 0; position < reader.count; position++) {
     const metadata = reader.metadataOf(position);
+    if (endsStep(position)) yield;
     const pair = (types?.index?.[position] ?? 0) * 2 ** 16 + (contentTypes?.index?.[position] ?? 0);
     if (metadata === undefined && checked.has(pair)) continue;
     checkAttributes(

@@ -183,3 +183,26 @@ test(
     );
   }),
 );
+
+test(
+  'a batch with a name for each event holds no loop: not where it is passed on, checked, indexed, or meets conditions',
+  withReadyCluster({ args: ['--segment-bytes', '1MiB'] }, async (cluster, context) => {
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
+    const client = cluster.client({ hosts: follower.address, followLeader: false, timeoutMs: CALL_TIMEOUT_MS });
+    await client.append([{ namespace: '/first' }], { expectNone: '/first' });
+    for (const round of [1, 2]) {
+      const nameAt = (at: number): string => `/round/${round}/${at}/of/many`;
+      const events = Array.from({ length: LIMITS.eventsPerBatch }, (_, at) => ({ namespace: nameAt(at) }));
+      const appended = client.append(events);
+      // It comes behind the large batch, which takes longer to look at.
+      const behind = await client.produce({ namespace: '/behind' });
+      assert.equal(behind.eventId.counter, (await appended).eventId.counter + events.length);
+      const claim = client.append([{ namespace: nameAt(7) }], { expectNone: nameAt(7) });
+      await assert.rejects(claim, { code: 'CONDITION_FAILED' });
+    }
+    const turnsMs = cluster.nodes.map((node) => node.takeLongestTurnMs());
+    context.diagnostic(`the longest turns took ${turnsMs.join(', ')} ms`);
+    assert.ok(Math.max(...turnsMs) < TURN_MAX_MS, `turns of the event loop took ${turnsMs.join(', ')} ms`);
+  }),
+);

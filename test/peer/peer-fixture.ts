@@ -77,7 +77,7 @@ export interface TestNodeOptions {
   readonly vouchers?: readonly Voucher[];
   /** Default: a majority confirms what the node knows. */
   readonly confirmed?: () => Promise<unknown>;
-  readonly checkBody?: (body: PackedBody) => void;
+  readonly checkBody?: (body: PackedBody) => Promise<void> | void;
   readonly onFetch?: PeerEvents['onFetch'];
   readonly versions?: VersionRange;
   readonly logger?: Logger;

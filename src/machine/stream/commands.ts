@@ -19,7 +19,7 @@ import { type ChannelChange, encodeChannelChange } from './channels.js';
 import { encodeGroupChange, type GroupChange, groupKey } from './consumer-groups.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
-import type { NewestEvent } from './recent-events.js';
+import type { NewestEvent, UnplacedEvents } from './recent-events.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
 /** How much of a stream is kept; what is absent has no bound. */
@@ -157,7 +157,7 @@ export interface AppendCommand extends Command {
   readonly body: BatchBody;
   readonly stamp: ProducerStamp;
   /** Of each namespace and type in the batch; undefined where no conditions are in use. */
-  readonly lastEvents: readonly LastEvent[] | undefined;
+  readonly lastEvents: readonly LastEvent[] | UnplacedEvents | undefined;
   readonly guard: Guard | undefined;
   /** Undefined where the stream asks nothing of its events. */
   readonly check: BatchCheck | undefined;

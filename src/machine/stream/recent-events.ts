@@ -1,4 +1,4 @@
-import { type ActorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import { type AppendCondition, indexedPathOf, indexedPathsOf, type LastEvent } from '../../event/index.js';
 
 /** Where a batch stands in the log. */
@@ -45,7 +45,11 @@ export class RecentEvents {
     this.options = options;
   }
 
-  add(batch: readonly LastEvent[], place: BatchPlace): void {
+  add(batch: readonly LastEvent[] | UnplacedEvents, place: BatchPlace): void {
+    if (batch instanceof UnplacedEvents) {
+      this.parts.push(batch.placedAt(place));
+      return;
+    }
     let part = this.parts.at(-1);
     if (part === undefined || part.size >= this.options.partNames) {
       part = new Part();
@@ -98,6 +102,48 @@ export class RecentEvents {
   }
 }
 
+/** The events of a large batch, sorted in before the batch has a place in the log: adding them takes no time then. */
+export class UnplacedEvents {
+  private readonly place: BatchPlace = { index: logIndex(0), baseCounter: counter(1), actor: actorId(1) };
+  private readonly part = new Part();
+
+  /** Earlier events first. */
+  add(events: readonly LastEvent[]): void {
+    this.part.add(events, this.place);
+  }
+
+  /** Once. */
+  placedAt(place: BatchPlace): Part {
+    Object.assign(this.place, place);
+    return this.part;
+  }
+}
+
+/** It moves with its batch. */
+class BatchEvent implements NewestEvent {
+  readonly namespace: string;
+  private readonly position: number;
+  private readonly batch: BatchPlace;
+
+  constructor({ namespace, position }: LastEvent, batch: BatchPlace) {
+    this.namespace = namespace;
+    this.position = position;
+    this.batch = batch;
+  }
+
+  get counter(): Counter {
+    return counter(this.batch.baseCounter + this.position);
+  }
+
+  get actor(): ActorId {
+    return this.batch.actor;
+  }
+
+  get index(): LogIndex {
+    return this.batch.index;
+  }
+}
+
 /** The newest event of a namespace, and of each of its types where it has several. */
 interface Newest {
   event: NewestEvent;
@@ -106,28 +152,28 @@ interface Newest {
 }
 
 class Part {
-  lastIndex = logIndex(0);
-  private lastCounter = 0;
+  private lastPlace: BatchPlace | undefined;
+  private last: NewestEvent | undefined;
   private readonly names = new Map<string, Newest>();
-  /** Counter of the newest event below a path that ends in a slash: patterns begin with one. */
-  private readonly paths = new Map<string, number>();
+  /** The newest event below a path that ends in a slash: patterns begin with one. */
+  private readonly paths = new Map<string, NewestEvent | undefined>();
 
   get size(): number {
     return this.names.size;
   }
 
-  add(batch: readonly LastEvent[], { index, baseCounter, actor }: BatchPlace): void {
-    this.lastIndex = index;
-    for (const { namespace, type, position } of batch) {
-      const event = { namespace, counter: counter(baseCounter + position), actor, index };
-      this.lastCounter = Math.max(this.lastCounter, event.counter);
-      this.addEvent(event, type);
-      this.addPaths(event);
-    }
+  get lastIndex(): LogIndex {
+    return this.lastPlace?.index ?? logIndex(0);
   }
 
-  private addPaths({ namespace, counter }: NewestEvent): void {
-    for (const path of indexedPathsOf(namespace)) this.paths.set(path, Math.max(counter, this.paths.get(path) ?? 0));
+  add(batch: readonly LastEvent[], place: BatchPlace): void {
+    this.lastPlace = place;
+    for (const each of batch) {
+      const event = new BatchEvent(each, place);
+      this.last = later(this.last, event);
+      this.addEvent(event, each.type);
+      for (const path of indexedPathsOf(event.namespace)) this.paths.set(path, later(this.paths.get(path), event));
+    }
   }
 
   /** Events of a batch come by type, not by counter. */
@@ -146,7 +192,7 @@ class Part {
 
   /** What a condition's patterns have to be held against, of the records behind `after`. */
   *since({ namespaces, afterCounter }: AppendCondition, after: LogIndex): Generator<readonly [string, Newest]> {
-    if (this.lastCounter <= afterCounter) return;
+    if ((this.last?.counter ?? 0) <= afterCounter) return;
     for (const name of namespaces.names ?? this.namesBelow(namespaces.prefixes, afterCounter)) {
       const known = this.names.get(name);
       if (known !== undefined && known.event.index > after && known.event.counter > afterCounter) yield [name, known];
@@ -156,7 +202,7 @@ class Part {
   private namesBelow(prefixes: readonly string[], afterCounter: number): Iterable<string> {
     const mayHold = (prefix: string): boolean => {
       const path = indexedPathOf(prefix);
-      return path === '' || (this.paths.get(path) ?? 0) > afterCounter;
+      return path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter;
     };
     return prefixes.some(mayHold) ? this.names.keys() : [];
   }

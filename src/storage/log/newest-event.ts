@@ -1,7 +1,7 @@
 import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
 import { inTurns, type NamedEvent, type Turns } from '../../stream/index.js';
-import { batchesOf, type LogRecord, lastEventsOf, openStoredBatch } from '../../wire/index.js';
+import { batchesOf, type LogRecord, lastEventsOf, openingStoredBatch } from '../../wire/index.js';
 import type { NamespaceIndexer, Newest } from '../namespace-index/index.js';
 import type { Segment } from '../segment/index.js';
 
@@ -79,11 +79,13 @@ function* newestOf(
     if (record.kind !== 'events') continue;
     for (const batch of batchesOf(record)) {
       const { baseCounter, actor } = batch.header;
-      for (const { namespace, position } of lastEventsOf(openStoredBatch(batch))) {
-        const id = { counter: counter(baseCounter + position), actor };
-        if (id.counter > (newest?.id.counter ?? afterCounter) && wanted.matches(namespace)) newest = { namespace, id };
-        yield;
-      }
+      for (const slice of lastEventsOf(yield* openingStoredBatch(batch)))
+        for (const { namespace, position } of slice) {
+          const id = { counter: counter(baseCounter + position), actor };
+          const isNewer = id.counter > (newest?.id.counter ?? afterCounter);
+          if (isNewer && wanted.matches(namespace)) newest = { namespace, id };
+          yield;
+        }
     }
   }
   return newest;

@@ -1,6 +1,6 @@
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { assert, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap, type Work } from '../../base/index.js';
+import { assert, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, placeOf, tailAfter } from '../../wire/index.js';
 import { type Disk, type DiskFile, encodeChecked } from '../disk/index.js';
 import {
@@ -88,7 +88,7 @@ class IndexWriter implements CopyFile {
     const names = new NameFilterWriter();
     const blocks = await this.writeDirectory(runs, names);
     const filter = { offset: this.offset, length: 0 };
-    this.append(await this.inSlices(names.encode()));
+    this.append(await this.pace.run(names.encode()));
     filter.length = this.offset - filter.offset;
     const topAt = this.offset;
     this.append(
@@ -123,14 +123,6 @@ class IndexWriter implements CopyFile {
     await this.file.sync();
   }
 
-  private async inSlices<Result>(work: Work<Result>): Promise<Result> {
-    for (;;) {
-      const step = work.next();
-      if (step.done === true) return step.value;
-      if (this.pace.isDue) await this.pace.rest();
-    }
-  }
-
   private async writeCopies(): Promise<GatheredRun[]> {
     const { pace, segment } = this;
     const { before, tail, runBytes } = segment;
@@ -146,7 +138,7 @@ class IndexWriter implements CopyFile {
       for (const record of records) {
         if (!follows(last, record))
           throw new FlotillaError('DATA_LOSS', `record ${record.index} does not continue the one before it`);
-        for (const { header, body } of run.add(record)) this.parents.add(header, body);
+        for (const { header, body } of await pace.run(run.add(record))) this.parents.add(header, body);
         last = tailAfter(record);
         if (this.parents.isFull || last.index === tail.index) await this.parents.endTable();
         if (run.isFull || last.index === tail.index) {

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
 import type { Clock, Timer } from '../../group/index.js';
 import { isDiskFull } from '../disk/index.js';
 
@@ -37,6 +37,15 @@ export class Pace {
     });
     this.restart();
     this.requireWanted();
+  }
+
+  /** Does work to its end, with rests where they are due. */
+  async run<Result>(work: Work<Result>): Promise<Result> {
+    for (;;) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+      if (this.isDue) await this.rest();
+    }
   }
 
   /** The next rest rejects with CANCELLED. */

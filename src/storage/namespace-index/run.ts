@@ -1,6 +1,6 @@
-import { counter, LIMITS, type LogIndex, present } from '../../base/index.js';
-import type { BatchHeader, Event, EventId } from '../../event/index.js';
-import { type BodyReader, batchesOf, type LogRecord, openStoredBatch, packGathered } from '../../wire/index.js';
+import { counter, LIMITS, type LogIndex, MinHeap, present, type Work } from '../../base/index.js';
+import { type BatchHeader, type Event, type EventId, sizeOf } from '../../event/index.js';
+import { type BodyReader, batchesOf, type LogRecord, openingStoredBatch, packGathered } from '../../wire/index.js';
 import { encodePlace, type NamespacePlace, RowWriter } from './index-layout.js';
 import type { Pace } from './indexer.js';
 
@@ -18,6 +18,10 @@ const COPY_RATIO = 2;
 
 /** What an event takes in a copy beside its data, about. */
 const COPIED_EVENT_OVERHEAD_BYTES = 6;
+
+/** Between two places where other work may go first. */
+const NAMES_AT_ONCE = 512;
+const EVENTS_AT_ONCE = 4096;
 
 interface HeldBatch {
   readonly header: BatchHeader;
@@ -70,24 +74,25 @@ export class Run {
   }
 
   /** Returns the record's batches. Throws DATA_LOSS where it holds something that is none. */
-  add(record: LogRecord): readonly Pick<HeldBatch, 'header' | 'body'>[] {
+  *add(record: LogRecord): Work<readonly Pick<HeldBatch, 'header' | 'body'>[]> {
     this.bytes += record.bytes.byteLength;
     if (record.kind !== 'events') return [];
-    return batchesOf(record).map((batch) => {
-      const body = openStoredBatch(batch);
+    const first = this.batches.length;
+    for (const batch of batchesOf(record)) {
+      const body = yield* openingStoredBatch(batch);
       const { index, bytes } = record;
       const held = { header: batch.header, body, start: this.events, record: index, recordBytes: bytes.byteLength };
       this.batches.push(held);
-      this.addEvents(body);
-      return held;
-    });
+      yield* this.addEvents(body);
+    }
+    return this.batches.slice(first);
   }
 
   /** The rows of its namespaces; the copies go to the file. */
   async rows(file: CopyFile, pace: Pace): Promise<Uint8Array> {
     const rows = new RowWriter(64 * 1024);
-    const { order, starts, batchOf } = this.sorted();
-    for (const id of sortedByName(this.names)) {
+    const { order, starts, batchOf } = await pace.run(this.sorted());
+    for (const id of await pace.run(sortedByName(this.names))) {
       const events = order.subarray(present(starts[id], 'a start'), present(starts[id + 1], 'an end'));
       const [first, last] = [events[0] ?? 0, events.at(-1) ?? 0];
       rows.add({
@@ -102,8 +107,9 @@ export class Run {
     return rows.bytes;
   }
 
-  private addEvents(body: BodyReader): void {
-    const local = body.namespaces.map((name) => this.idOfName(name));
+  private *addEvents(body: BodyReader): Work<void> {
+    const local: number[] = [];
+    for (const name of body.namespaces) if (local.push(this.idOfName(name)) % NAMES_AT_ONCE === 0) yield;
     if (this.events + body.count > this.namespaceOf.length) {
       const larger = new Uint32Array(2 * (this.events + body.count));
       larger.set(this.namespaceOf);
@@ -126,7 +132,7 @@ export class Run {
   }
 
   /** The events' numbers, one namespace's after the other's, each ascending; and of each event its batch. */
-  private sorted(): { order: Uint32Array; starts: Uint32Array; batchOf: Uint32Array } {
+  private *sorted(): Work<{ order: Uint32Array; starts: Uint32Array; batchOf: Uint32Array }> {
     const starts = new Uint32Array(this.names.length + 1);
     for (const [id, count] of this.counts.entries()) starts[id + 1] = (starts[id] ?? 0) + count;
     const next = starts.slice();
@@ -139,6 +145,7 @@ export class Run {
         next[id] = to + 1;
         order[to] = event;
         batchOf[event] = at;
+        if (event % EVENTS_AT_ONCE === 0) yield;
       }
     }
     return { order, starts, batchOf };
@@ -177,7 +184,7 @@ export class Run {
     for (const event of events) {
       const { header, body, start } = this.batchAt(batchOf[event]);
       const position = event - start;
-      piece.push({
+      const copied = {
         id: { counter: counter(header.baseCounter + position), actor: header.actor },
         parentId: body.parentOf(position),
         namespace: body.namespaceOf(position),
@@ -186,9 +193,11 @@ export class Run {
         type: body.typeOf(position),
         contentType: body.contentTypeOf(position),
         metadata: body.metadataOf(position),
-      });
-      bytes += body.dataLengthOf(position) + COPIED_EVENT_OVERHEAD_BYTES;
-      if (piece.length < LIMITS.eventsPerBatch && bytes < LIMITS.readResponseBytes) continue;
+      };
+      piece.push(copied);
+      // The namespace is the same for all.
+      bytes += sizeOf(copied) - copied.namespace.length + COPIED_EVENT_OVERHEAD_BYTES;
+      if (piece.length < EVENTS_AT_ONCE && bytes < LIMITS.readResponseBytes) continue;
       file.append(packGathered(piece));
       piece = [];
       bytes = 0;
@@ -207,16 +216,28 @@ export class Run {
   }
 }
 
-/** Positions in `names`, by the bytes of what stands there. */
-function sortedByName(names: readonly string[]): number[] {
-  const positions = names.map((_, position) => position);
-  const nameAt = (position: number): string => present(names[position], 'a position is of a name');
-  // UTF-16 units sort like UTF-8 bytes, unless there are surrogates.
-  if (!names.some((name) => /[\ud800-\udfff]/.test(name))) {
-    positions.sort((left, right) => (nameAt(left) < nameAt(right) ? -1 : 1));
-  } else {
-    const bytes = names.map((name) => Buffer.from(name));
-    positions.sort((left, right) => Buffer.compare(bytes[left] ?? Buffer.alloc(0), bytes[right] ?? Buffer.alloc(0)));
+/** Positions in `names`, by the bytes of what stands there: pieces are sorted, and then merged as they are taken. */
+function* sortedByName(names: readonly string[]): Work<Iterable<number>> {
+  const keys: string[] = [];
+  const compare = (left: number, right: number): number => ((keys[left] ?? '') < (keys[right] ?? '') ? -1 : 1);
+  const pieces = new MinHeap<number[]>((left, right) => compare(left.at(-1) ?? 0, right.at(-1) ?? 0));
+  while (keys.length < names.length) {
+    const piece = names.slice(keys.length, keys.length + NAMES_AT_ONCE).map((name) => keys.push(bytesOf(name)) - 1);
+    pieces.push(piece.sort((left, right) => compare(right, left)));
+    yield;
   }
-  return positions;
+  return merged(pieces);
+}
+
+/** Each piece is descending. */
+function* merged(pieces: MinHeap<number[]>): Iterable<number> {
+  for (let piece = pieces.pop(); piece !== undefined; piece = pieces.pop()) {
+    yield present(piece.pop(), 'no piece is empty');
+    if (piece.length > 0) pieces.push(piece);
+  }
+}
+
+/** A character for each byte of its UTF-8: UTF-16 sorts differently. */
+function bytesOf(name: string): string {
+  return Buffer.byteLength(name) === name.length ? name : Buffer.from(name).toString('latin1');
 }

@@ -4,7 +4,13 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
 import { compileConditions, type LastEvent } from '../../../src/event/index.js';
-import { appendCommand, ConsumerGroups, RecentEvents, StreamAdmission } from '../../../src/machine/stream/index.js';
+import {
+  appendCommand,
+  ConsumerGroups,
+  RecentEvents,
+  StreamAdmission,
+  UnplacedEvents,
+} from '../../../src/machine/stream/index.js';
 import { ProducerTable } from '../../../src/machine/stream/producers.js';
 
 const ACTOR = actorId(1);
@@ -36,6 +42,7 @@ const anyStep = fc.record({
   /** So many records more take effect before it, and so many had when its conditions were looked at. */
   applied: fc.nat({ max: 3 }),
   late: fc.nat({ max: 2 }),
+  isLarge: fc.boolean(),
 });
 
 /** The last event of each namespace and type. */
@@ -46,6 +53,12 @@ function lastOf(events: Appended['events']): LastEvent[] {
       ({ namespace, type }, at) =>
         !events.slice(at + 1).some((later) => later.namespace === namespace && later.type === type),
     );
+}
+
+function unplaced(events: readonly LastEvent[]): UnplacedEvents {
+  const sorted = new UnplacedEvents();
+  for (const event of events) sorted.add([event]);
+  return sorted;
 }
 
 test('an append goes in exactly where no event breaks a condition, and none is refused for what may go away', () => {
@@ -85,7 +98,7 @@ test('an append goes in exactly where no event breaks a condition, and none is r
         const guard = { conditions, through: logIndex(lookedAt), brokenBy: finish(seen.breaking(conditions)) };
         const command = appendCommand(ACTOR, {
           body: { ...BODY, count: step.events.length },
-          lastEvents: lastOf(step.events),
+          lastEvents: step.isLarge ? unplaced(lastOf(step.events)) : lastOf(step.events),
           guard: conditions.length === 0 ? undefined : guard,
         });
         const decision = admission.decide(command, {
