@@ -1,8 +1,8 @@
 // Usage: npm run setup && node bench/conditions.mjs [ROUNDS]
 // Conditional appends beside plain ones: three replicas on loopback, one client, and a log of BENCH_EVENTS events (10
 // million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
-// on condition that their namespace was never used, take turns. It prints appends a second, latency and the processor
-// time that the nodes take for one, and then the medians of the ratios. One JSON object a line.
+// on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a second,
+// latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a line.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
@@ -12,7 +12,7 @@ const rounds = Number(process.argv[2] ?? 8);
 const EVENTS = Number(process.env.BENCH_EVENTS ?? 10_000_000);
 const NAMESPACES = EVENTS / 10;
 const BATCH_EVENTS = 4000;
-const IN_FLIGHT = 64;
+const IN_FLIGHT = [1, 16, 64];
 const SLICE_MS = 1000;
 /** Nodes that take no more of the processors in five seconds have nothing to do. */
 const IDLE_US = 400_000;
@@ -45,12 +45,12 @@ async function indexed(children) {
 
 let used = 0;
 
-async function slice(client, children, isConditional) {
+async function slice(client, children, isConditional, inFlight) {
   const latencies = [];
   const nodesUs = processorTimeUs(children);
   const startMs = performance.now();
   await Promise.all(
-    Array.from({ length: IN_FLIGHT }, async () => {
+    Array.from({ length: inFlight }, async () => {
       while (performance.now() - startMs < SLICE_MS) {
         const namespace = `/users/new-${used++}`;
         const sentMs = performance.now();
@@ -67,40 +67,40 @@ async function slice(client, children, isConditional) {
   };
 }
 
+async function compare(client, children, inFlight) {
+  const measured = { plain: [], conditional: [] };
+  for (let round = -1; round < rounds; round++)
+    for (const kind of round % 2 === 0 ? ['plain', 'conditional'] : ['conditional', 'plain']) {
+      const figures = await slice(client, children, kind === 'conditional', inFlight);
+      // V8 compiles in the first round what the others run.
+      if (round >= 0) measured[kind].push(figures);
+    }
+  const median = (slices, figureOf) => Number(quantile(slices.map(figureOf), 0.5).toFixed(2));
+  for (const [append, slices] of Object.entries(measured)) {
+    const figures = Object.keys(slices[0]).map((name) => [name, median(slices, (each) => each[name])]);
+    print({ inFlight, append, ...Object.fromEntries(figures) });
+  }
+  const { plain, conditional } = measured;
+  print({
+    inFlight,
+    conditionalToPlain: median(conditional, ({ perSecond }, round) => perSecond / plain[round].perSecond),
+    p50MoreMs: median(conditional, ({ p50Ms }, round) => p50Ms - plain[round].p50Ms),
+    costRatio: median(conditional, ({ nodesUs }, round) => nodesUs / plain[round].nodesUs),
+  });
+}
+
 const cluster = await startCluster({ portBase: 7900 });
 try {
   const client = new FlotillaClient({ hosts: cluster.hosts, timeoutMs: 600_000 });
   await fill(client);
   await indexed(cluster.children);
-  const measured = { plain: [], conditional: [] };
   // The first conditional append reads what no index covers yet.
   const firstMs = performance.now();
   await client.append([{ namespace: '/users/first', data }], { expectNone: '/users/first' });
   print({ firstConditionalMs: Math.round(performance.now() - firstMs) });
-  for (let round = -1; round < rounds; round++)
-    for (const kind of round % 2 === 0 ? ['plain', 'conditional'] : ['conditional', 'plain']) {
-      const figures = await slice(client, cluster.children, kind === 'conditional');
-      // V8 compiles in the first round what the others run.
-      if (round >= 0) measured[kind].push(figures);
-    }
-  const median = (kind, figure) =>
-    quantile(
-      measured[kind].map((figures) => figures[figure]),
-      0.5,
-    );
-  for (const kind of Object.keys(measured)) {
-    const figures = ['perSecond', 'p50Ms', 'p99Ms', 'nodesUs'].map((figure) => [
-      figure,
-      Number(median(kind, figure).toFixed(2)),
-    ]);
-    print({ append: kind, ...Object.fromEntries(figures) });
-  }
-  const rates = measured.conditional.map(({ perSecond }, round) => perSecond / measured.plain[round].perSecond);
-  const costs = measured.conditional.map(({ nodesUs }, round) => nodesUs / measured.plain[round].nodesUs);
-  print({
-    conditionalToPlain: Number(quantile(rates, 0.5).toFixed(2)),
-    costRatio: Number(quantile(costs, 0.5).toFixed(2)),
-  });
+  // And has the leader join the filters of its segments.
+  await indexed(cluster.children);
+  for (const inFlight of IN_FLIGHT) await compare(client, cluster.children, inFlight);
   await client.close();
 } finally {
   await cluster.stop();

@@ -1,3 +1,4 @@
+import { LIMITS } from '../base/index.js';
 import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
 
 /** Patterns of which a namespace matches one, and others of which it matches none. */
@@ -13,6 +14,8 @@ export function compileNamespaces(
   { globs = [], exclude = [], ignoreCase = false }: NamespaceTerms,
   path = '',
 ): NamespaceFilter {
+  // Most conditions are of this kind, and there is one for each append.
+  if (globs.length > 0 && exclude.length === 0 && !ignoreCase && globs.every(isPlainName)) return new Names(globs);
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
   const wanted = [compile(only, others.length === 0 && path === '' ? 'glob' : `${path}globs[0]`)];
@@ -25,6 +28,24 @@ export function compileNamespaces(
     matches: (namespace) =>
       wanted.some((filter) => filter.matches(namespace)) && !unwanted.some((filter) => filter.matches(namespace)),
   };
+}
+
+/** A pattern that matches itself alone. One that is not certainly valid is left to `compileGlob`. */
+function isPlainName(pattern: string): boolean {
+  return pattern.length <= LIMITS.globBytes && /^[\w/.:@+-]+$/.test(pattern);
+}
+
+class Names implements NamespaceFilter {
+  readonly names: readonly string[];
+  readonly matches = (namespace: string): boolean => this.names.includes(namespace);
+
+  constructor(names: readonly string[]) {
+    this.names = names;
+  }
+
+  get prefixes(): readonly string[] {
+    return this.names.filter((name, at) => !isCovered(name, at, this.names));
+  }
 }
 
 /** Compares the lower-case forms of pattern and namespace. */

@@ -112,6 +112,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     this.onFailure = onFailure;
     this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
     this.healing = { source: undefined, observer };
+    const nameFilters = new ByteBudget(LIMITS.nameFilterBytes);
     this.settings = {
       disk,
       clock,
@@ -119,7 +120,8 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       machines,
       tombstones: new Tombstones(disk, directory.groupsPath),
       openDatabases: new OpenDatabaseCache(clock, fail),
-      nameFilters: new ByteBudget(LIMITS.nameFilterBytes),
+      nameFilters,
+      jointFilters: new ByteBudget(LIMITS.nameFilterBytes / 2, nameFilters),
       indexer: indexing ? this.indexer : undefined,
       healing: this.healing,
       onFailure: fail,

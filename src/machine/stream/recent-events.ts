@@ -84,9 +84,13 @@ export class RecentEvents {
     let newest: NewestEvent | undefined;
     let steps = 0;
     for (const condition of conditions) {
+      const { afterCounter } = condition;
+      const marks = condition.namespaces.names?.map(markOf) ?? [];
       for (const part of parts) {
         let found: NewestEvent | undefined;
-        for (const [name, known] of part.since(condition, after)) {
+        for (const name of part.namesFor(condition, marks)) {
+          const known = part.newestOf(name);
+          if (known === undefined || known.event.index <= after || known.event.counter <= afterCounter) continue;
           steps += name.length * condition.steps;
           if (steps > STEPS_AT_ONCE) {
             yield;
@@ -155,6 +159,8 @@ class Part {
   private lastPlace: BatchPlace | undefined;
   private last: NewestEvent | undefined;
   private readonly names = new Map<string, Newest>();
+  /** A bit for each name: to find that a large map lacks one takes several waits for memory. */
+  private readonly marks = new Uint8Array(MARKS / 8);
   /** The newest event below a path that ends in a slash: patterns begin with one. */
   private readonly paths = new Map<string, NewestEvent | undefined>();
 
@@ -180,6 +186,8 @@ class Part {
   private addEvent(event: NewestEvent, type: string): void {
     const known = this.names.get(event.namespace);
     if (known === undefined) {
+      const mark = markOf(event.namespace);
+      this.marks[mark >>> 3] = (this.marks[mark >>> 3] ?? 0) | (1 << (mark & 7));
       this.names.set(event.namespace, { event, type, byType: undefined });
       return;
     }
@@ -190,13 +198,21 @@ class Part {
     known.type = type;
   }
 
-  /** What a condition's patterns have to be held against, of the records behind `after`. */
-  *since({ namespaces, afterCounter }: AppendCondition, after: LogIndex): Generator<readonly [string, Newest]> {
-    if ((this.last?.counter ?? 0) <= afterCounter) return;
-    for (const name of namespaces.names ?? this.namesBelow(namespaces.prefixes, afterCounter)) {
-      const known = this.names.get(name);
-      if (known !== undefined && known.event.index > after && known.event.counter > afterCounter) yield [name, known];
-    }
+  newestOf(name: string): Newest | undefined {
+    return this.names.get(name);
+  }
+
+  /** What a condition's patterns have to be held against. `marks`: those of its names. */
+  namesFor({ namespaces, afterCounter }: AppendCondition, marks: readonly number[]): Iterable<string> {
+    if ((this.last?.counter ?? 0) <= afterCounter) return [];
+    return (
+      namespaces.names?.filter((_, at) => this.isMarked(marks[at] ?? 0)) ??
+      this.namesBelow(namespaces.prefixes, afterCounter)
+    );
+  }
+
+  private isMarked(mark: number): boolean {
+    return ((this.marks[mark >>> 3] ?? 0) & (1 << (mark & 7))) !== 0;
   }
 
   private namesBelow(prefixes: readonly string[], afterCounter: number): Iterable<string> {
@@ -206,6 +222,16 @@ class Part {
     };
     return prefixes.some(mayHold) ? this.names.keys() : [];
   }
+}
+
+const MARKS = 2 ** 17;
+
+/** FNV-1a of the end of a name, where names differ most. */
+function markOf(name: string): number {
+  let hash = 0x811c9dc5;
+  for (let at = Math.max(0, name.length - 48); at < name.length; at++)
+    hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
+  return (hash ^ (hash >>> 15)) & (MARKS - 1);
 }
 
 function newestOfTypes({ event, type, byType }: Newest, condition: AppendCondition): NewestEvent | undefined {

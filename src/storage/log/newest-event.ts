@@ -2,7 +2,7 @@ import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, type
 import type { NamespaceFilter } from '../../event/index.js';
 import { inTurns, type NamedEvent, type Turns } from '../../stream/index.js';
 import { batchesOf, type LogRecord, lastEventsOf, openingStoredBatch } from '../../wire/index.js';
-import type { NamespaceIndexer, Newest } from '../namespace-index/index.js';
+import { type JointFilters, keysOf, type NamespaceIndexer, type Newest } from '../namespace-index/index.js';
 import type { Segment } from '../segment/index.js';
 
 /** So many sealed segments at most wait for their indexes before their records are read instead. */
@@ -17,6 +17,34 @@ export function indexedThrough(segments: readonly Segment[], through: LogIndex):
   return (indexed ?? oldest)?.tail.index ?? logIndex(0);
 }
 
+interface SearchParts {
+  readonly turns: Turns;
+  readonly indexer: NamespaceIndexer | undefined;
+  readonly jointFilters: JointFilters;
+}
+
+/** To ask the filters of so many segments costs less than to join them. */
+const SEPARATE_FILTERS = 16;
+
+/** See `StreamLog.newest`. `segments`: oldest first. */
+export async function newestAmong(
+  segments: readonly Segment[],
+  question: { readonly wanted: NamespaceFilter; readonly afterCounter: number; readonly through: LogIndex },
+  parts: SearchParts,
+): Promise<NamedEvent | undefined> {
+  const { wanted, afterCounter, through } = question;
+  const keys = keysOf(wanted);
+  for (const segment of segments.toReversed()) {
+    if (segment.before.index >= through) continue;
+    if (segment.tail.nextCounter - 1 <= afterCounter) break;
+    if (segments.length > SEPARATE_FILTERS) segment.namespaces.join(parts.jointFilters);
+    if (segment.namespaces.lacks(keys)) continue;
+    const found = await newestIn(segment, wanted, afterCounter, parts);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
 /** To read a segment that is no larger costs less than to wait for its index. */
 const READ_BYTES_MAX = 128 * 1024;
 
@@ -24,11 +52,11 @@ const READ_BYTES_MAX = 128 * 1024;
  * The newest event of a sealed segment, behind a counter, that has one of some namespaces. An index that is missing is
  * waited for: after much was written hundreds may be, and each append that read them would keep them from being made.
  */
-export async function newestIn(
+async function newestIn(
   segment: Segment,
   wanted: NamespaceFilter,
   afterCounter: number,
-  { turns, indexer }: { readonly turns: Turns; readonly indexer: NamespaceIndexer | undefined },
+  { turns, indexer }: SearchParts,
 ): Promise<NamedEvent | undefined> {
   let newest = await newestIndexed(segment, wanted, afterCounter);
   if (newest === undefined && segment.bytes > READ_BYTES_MAX) {

@@ -22,6 +22,7 @@ import {
   tailAfter,
 } from '../../wire/index.js';
 import { removeDirectories, unlessDamaged } from '../disk/index.js';
+import { JointFilters } from '../namespace-index/index.js';
 import {
   type DatabaseSettings,
   nothingBehind,
@@ -34,7 +35,7 @@ import {
 } from '../segment/index.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
-import { indexedThrough, newestIn } from './newest-event.js';
+import { indexedThrough, newestAmong } from './newest-event.js';
 import { givenUp, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
@@ -62,6 +63,7 @@ export class SegmentedLog {
   /** Segments that were given up are on their way off the disk. */
   private dropping: Promise<void> = Promise.resolve();
   private readonly repairs: SegmentRepairs;
+  private readonly jointFilters: JointFilters;
   readonly checkpoints: LogCheckpoints;
 
   constructor(path: string, group: GroupId, recovered: RecoveredLog, settings: DatabaseSettings) {
@@ -72,6 +74,7 @@ export class SegmentedLog {
     this.segments = new SegmentList(recovered.segments);
     this.memberships = new IndexedHistory(recovered.memberships);
     this.sequence = recovered.lastSequence;
+    this.jointFilters = new JointFilters(settings.jointFilters);
     for (const segment of this.segments.all) if (segment.isSealed) settings.indexer?.want(segment);
     const { segments, removals } = this;
     const parts = { path, segments, removals, settings };
@@ -240,16 +243,8 @@ export class SegmentedLog {
     through: LogIndex,
     turns: Turns,
   ): Promise<NamedEvent | undefined> {
-    return this.mending(async () => {
-      for (const segment of this.segments.all.toReversed()) {
-        if (segment.before.index >= through) continue;
-        if (segment.tail.nextCounter - 1 <= afterCounter) break;
-        if (segment.namespaces.lacks(wanted)) continue;
-        const found = await newestIn(segment, wanted, afterCounter, { turns, indexer: this.settings.indexer });
-        if (found !== undefined) return found;
-      }
-      return undefined;
-    });
+    const parts = { turns, indexer: this.settings.indexer, jointFilters: this.jointFilters };
+    return this.mending(() => newestAmong(this.segments.all, { wanted, afterCounter, through }, parts));
   }
 
   /** See `StreamLog.addChildren`: those in a whole sealed segment. */

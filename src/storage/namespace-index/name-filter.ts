@@ -31,19 +31,29 @@ export class NameFilter {
     return new NameFilter(bytes.subarray(0, end));
   }
 
+  /** For so many keys. */
+  static empty(keys: number): NameFilter {
+    return new NameFilter(new Uint8Array(Math.max(1, Math.ceil((keys * BITS_PER_KEY) / 8))));
+  }
+
+  encode(): Uint8Array {
+    const bytes = Buffer.concat([this.bits], this.byteLength + CHECKSUM_BYTES);
+    bytes.writeUInt32LE(crc32(this.bits), this.byteLength);
+    return bytes;
+  }
+
   get byteLength(): number {
     return this.bits.byteLength;
   }
 
   /** False only where none of the namespaces that are wanted is in the segment. */
-  mayHold(wanted: NamespaceFilter): boolean {
-    const keys = keysOf(wanted);
-    if (keys === undefined) return true;
-    for (const key of keys) if (this.has(key)) return true;
+  mayHold({ hashes }: FilterKeys): boolean {
+    if (hashes === undefined) return true;
+    for (let at = 0; at < hashes.length; at += 2) if (this.has(hashes[at] ?? 0, hashes[at + 1] ?? 0)) return true;
     return false;
   }
 
-  private has({ first, second }: HashedKey): boolean {
+  has(first: number, second: number): boolean {
     const { bits } = this;
     for (let probe = 0; probe < PROBES; probe++) {
       const bit = bitOf(first, second, probe, bits.length);
@@ -51,35 +61,41 @@ export class NameFilter {
     }
     return true;
   }
+
+  /** Returns whether the key is new. */
+  add(first: number, second: number): boolean {
+    if (this.has(first, second)) return false;
+    const { bits } = this;
+    for (let probe = 0; probe < PROBES; probe++) {
+      const bit = bitOf(first, second, probe, bits.length);
+      bits[bit >>> 3] = (bits[bit >>> 3] ?? 0) | (1 << (bit & 7));
+    }
+    return true;
+  }
 }
 
-interface HashedKey {
-  readonly first: number;
-  readonly second: number;
+/** What is wanted, hashed once for the filters of all segments. */
+export interface FilterKeys {
+  /** Two for each key; undefined where any name may be wanted. */
+  readonly hashes: Int32Array | undefined;
 }
 
-/** One question goes to the filters of all segments, and is hashed once. */
-const KEYS = new WeakMap<NamespaceFilter, readonly HashedKey[]>();
-
-/** Undefined where any name may be wanted. */
-function keysOf(wanted: NamespaceFilter): readonly HashedKey[] | undefined {
-  const known = KEYS.get(wanted);
-  if (known !== undefined) return known;
+export function keysOf(wanted: NamespaceFilter): FilterKeys {
   const texts = wanted.names ?? wanted.prefixes.map(indexedPathOf);
-  if (texts.includes('')) return undefined;
-  const keys = texts.map((text) => hashed(Buffer.from(text)));
-  KEYS.set(wanted, keys);
-  return keys;
-}
-
-function hashed(key: Uint8Array): HashedKey {
-  return { first: hashOf(key, FIRST_SEED), second: hashOf(key, SECOND_SEED) };
+  if (texts.includes('')) return { hashes: undefined };
+  const hashes = new Int32Array(2 * texts.length);
+  for (const [at, text] of texts.entries()) {
+    const key = Buffer.from(text);
+    hashes[2 * at] = hashOf(key, FIRST_SEED);
+    hashes[2 * at + 1] = hashOf(key, SECOND_SEED);
+  }
+  return { hashes };
 }
 
 /** Takes names in ascending order. */
 export class NameFilterWriter {
   /** Two hashes a key. */
-  private readonly hashes: number[] = [];
+  readonly hashes: number[] = [];
   private before: Buffer = Buffer.alloc(0);
 
   add(name: Buffer): void {
@@ -97,17 +113,12 @@ export class NameFilterWriter {
 
   *encode(): Work<Uint8Array> {
     const { hashes } = this;
-    const bytes = Buffer.alloc(Math.max(1, Math.ceil(((hashes.length / 2) * BITS_PER_KEY) / 8)) + CHECKSUM_BYTES);
-    const end = bytes.byteLength - CHECKSUM_BYTES;
+    const filter = NameFilter.empty(hashes.length / 2);
     for (let at = 0; at < hashes.length; at += 2) {
-      for (let probe = 0; probe < PROBES; probe++) {
-        const bit = bitOf(hashes[at] ?? 0, hashes[at + 1] ?? 0, probe, end);
-        bytes[bit >>> 3] = (bytes[bit >>> 3] ?? 0) | (1 << (bit & 7));
-      }
+      filter.add(hashes[at] ?? 0, hashes[at + 1] ?? 0);
       if (at % HASHES_AT_ONCE === 0) yield;
     }
-    bytes.writeUInt32LE(crc32(bytes.subarray(0, end)), end);
-    return bytes;
+    return filter.encode();
   }
 
   private addKey(key: Uint8Array): void {

@@ -18,7 +18,8 @@ import {
   rowsOf,
 } from './index-layout.js';
 import type { Pace } from './indexer.js';
-import { NameFilter } from './name-filter.js';
+import type { JointFilter, JointFilters } from './joint-filter.js';
+import { type FilterKeys, keysOf, NameFilter, NameFilterWriter } from './name-filter.js';
 import { addChildren, mayHoldChildren } from './parent-tables.js';
 import type { Stretch } from './stretches.js';
 
@@ -61,6 +62,16 @@ export class IndexFile {
   /** The rows of a block, ascending. */
   async rows(block: DirectoryBlock): Promise<NamespaceRow[]> {
     return rowsOf(await this.bytes(block));
+  }
+
+  /** The keys of its filter, made anew from the directory: two hashes each. */
+  async hashes(pace: Pace): Promise<readonly number[]> {
+    const names = new NameFilterWriter();
+    for (const block of (await this.top()).blocks) {
+      for (const { name } of await this.rows(block)) names.add(name);
+      if (pace.isDue) await pace.rest();
+    }
+    return names.hashes;
   }
 
   /** The newest event behind a counter that has one of some namespaces. */
@@ -147,11 +158,15 @@ export class SegmentNamespaces implements Evictable {
   private readonly filters: ByteBudget;
   private readonly path: string;
   private readonly segment: IndexedSegment;
-  /** Called where a reader would have had use for an index that would have to be made. */
+  /** Called where a reader would have had use for what {@link ensure} makes. */
   private readonly onMissing: () => void;
   private state: State = 'unknown';
   private making: { readonly pace: Pace; readonly done: Promise<void> } | undefined;
   private filter: NameFilter | undefined;
+  /** It has all keys of `filter`. */
+  private joint: JointFilter | undefined;
+  /** Where the keys are to go; `done`: they have, or there was no memory for them. */
+  private joining: JointFilters | 'done' | undefined;
   /** Which events may have children in the segment; undefined where its index was not opened yet. */
   private parents: readonly Stretch[] | undefined;
   private retired = false;
@@ -175,8 +190,15 @@ export class SegmentNamespaces implements Evictable {
   }
 
   /** True where it is known without a read that the segment has none of these namespaces. */
-  lacks(wanted: NamespaceFilter): boolean {
-    return this.filter?.mayHold(wanted) === false;
+  lacks(keys: FilterKeys): boolean {
+    return this.joint?.lacks(keys) === true || this.filter?.mayHold(keys) === false;
+  }
+
+  /** Has its names added to a filter for many segments, in the background. */
+  join(filters: JointFilters): void {
+    if (this.joining !== undefined) return;
+    this.joining = filters;
+    this.onMissing();
   }
 
   /** The newest event behind a counter that has one of some namespaces; undefined where there is no index. */
@@ -185,7 +207,7 @@ export class SegmentNamespaces implements Evictable {
       const top = await file.top();
       const filter = this.filter ?? NameFilter.decode(await file.bytes(top.filter));
       this.keep(filter);
-      return { event: filter.mayHold(wanted) ? await file.newest(top, wanted, afterCounter) : undefined };
+      return { event: filter.mayHold(keysOf(wanted)) ? await file.newest(top, wanted, afterCounter) : undefined };
     });
   }
 
@@ -256,10 +278,10 @@ export class SegmentNamespaces implements Evictable {
     return { next };
   }
 
-  /** Makes the index where there is none that fits. */
+  /** Makes the index where there is none that fits, and does what {@link join} has asked for. */
   async ensure(pace: Pace): Promise<void> {
     if (this.retired || this.making !== undefined) return;
-    const done = this.make(pace);
+    const done = this.make(pace).then(() => this.addToJoint(pace));
     // Cancelling only waits for its end; the failure is the caller's.
     this.making = { pace, done: done.catch(() => undefined) };
     try {
@@ -274,14 +296,38 @@ export class SegmentNamespaces implements Evictable {
     this.retired = true;
     this.evict();
     await this.cancel();
+    this.leaveJoint();
   }
 
   /** The segment is about to be written to again. */
   async remove(): Promise<void> {
     await this.cancel();
     this.evict();
+    this.leaveJoint();
     this.state = 'unknown';
     await this.disk.remove(this.path);
+  }
+
+  private async addToJoint(pace: Pace): Promise<void> {
+    const { joining } = this;
+    if (joining === undefined || joining === 'done') return;
+    const hashes = await this.using((file) => unlessDamaged(file.hashes(pace)));
+    if (hashes === undefined) return this.noteDamage();
+    const joint = await pace.run(joining.enter(hashes));
+    try {
+      if (joint !== undefined) await pace.run(joint.add(hashes));
+    } catch (error) {
+      joint?.leave();
+      throw error;
+    }
+    this.joint = joint;
+    this.joining = 'done';
+  }
+
+  private leaveJoint(): void {
+    this.joint?.leave();
+    this.joint = undefined;
+    this.joining = undefined;
   }
 
   private async cancel(): Promise<void> {

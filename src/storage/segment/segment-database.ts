@@ -42,6 +42,8 @@ export interface DatabaseSettings {
   readonly openDatabases: OpenDatabaseCache;
   /** What is kept of namespace indexes in memory. */
   readonly nameFilters: ByteBudget;
+  /** The part of that for the filters of many segments, which are not evicted. */
+  readonly jointFilters: ByteBudget;
   /** Absent: what is sealed gets no namespace index. */
   readonly indexer?: NamespaceIndexer | undefined;
   readonly healing: Healing;

@@ -110,6 +110,7 @@ test('on a full disk a sealed segment is refused to its reader, and the open one
     segmentBytes: MiB,
     openDatabases: new OpenDatabaseCache(clock, onFailure),
     nameFilters: new ByteBudget(MiB),
+    jointFilters: new ByteBudget(MiB),
     healing,
     onFailure,
   };

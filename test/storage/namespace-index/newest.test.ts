@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
-import { finish, type LogIndex, logIndex } from '../../../src/base/index.js';
+import { ByteBudget, finish, type LogIndex, logIndex } from '../../../src/base/index.js';
 import { compileNamespaces } from '../../../src/event/index.js';
-import { NameFilter, NameFilterWriter } from '../../../src/storage/namespace-index/name-filter.js';
+import { JointFilters } from '../../../src/storage/namespace-index/joint-filter.js';
+import { keysOf, NameFilter, NameFilterWriter } from '../../../src/storage/namespace-index/name-filter.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { until } from '../../support/until.js';
 import { append, GROUP, newNode, type OpenNode, scratchDirectory } from '../fixture.js';
@@ -88,6 +89,46 @@ test('the index of a large segment is waited for, and its records are not gone t
   await node.close();
 });
 
+test('the filters of many segments are joined, and every name is found before, meanwhile and after', async (t) => {
+  const data = new Uint8Array(200);
+  // Half of the names come again all over the log.
+  const nameOf = (at: number, n: number): string => (n % 2 === 0 ? `/again/${n}` : `/once/${at}/${n}`);
+  const batch = (at: number) => [
+    { events: Array.from({ length: 10 }, (_, n) => ({ namespace: nameOf(at, n), data })) },
+  ];
+  const asked = t.mock.method(NameFilter.prototype, 'mayHold');
+  const records = sealAll(Array.from({ length: 200 }, (_, at) => batch(at)));
+  const node = await filled(t, records);
+  const [log, sealed] = [node.storage.group(GROUP), lastSealed(node)];
+  const newest = (glob: string) => log.newest(compileNamespaces({ globs: [glob] }), 0, sealed);
+  const findsAll = async (): Promise<void> => {
+    for (let at = 0; at < sealed; at += 3) {
+      assert.equal((await newest(nameOf(at, 1)))?.id.counter, 10 * at + 2);
+      assert.equal((await newest(`/once/${at}/**`))?.id.counter, 10 * at + 10);
+    }
+  };
+  await findsAll();
+  await until('a new name is held against a few filters, not those of forty segments', async () => {
+    asked.mock.resetCalls();
+    return (await newest('/never')) === undefined && asked.mock.callCount() <= 4;
+  });
+  await findsAll();
+  await node.close();
+});
+
+test('a joint filter takes memory until its last segment has left, and none beyond its budget', () => {
+  const budget = new ByteBudget(1000);
+  const filters = new JointFilters(budget);
+  const hashes = (keys: number): number[] => Array.from({ length: 2 * keys }, (_, at) => Math.imul(at + 1, 0x9e3779b1));
+  const [first, second] = [finish(filters.enter(hashes(10))), finish(filters.enter(hashes(10)))];
+  assert.ok(first !== undefined && first === second);
+  first.leave();
+  assert.equal(budget.heldBytes, 120);
+  first.leave();
+  assert.equal(finish(filters.enter(hashes(100))), undefined);
+  assert.equal(budget.heldBytes, 0);
+});
+
 test('of a deep name a filter holds the first paths, and finds it by them', () => {
   const deep = (first: string): string => `/${first}${'/a'.repeat(500)}`;
   const names = Array.from({ length: 1000 }, (_, n) => deep(String(n))).sort();
@@ -97,8 +138,8 @@ test('of a deep name a filter holds the first paths, and finds it by them', () =
   const filter = NameFilter.decode(bytes);
   assert.ok(bytes.byteLength < 60 * names.length, `${bytes.byteLength} bytes`);
   for (const glob of [deep('7'), `${deep('7').slice(0, -20)}*`, '/7/a/**', `${deep('7')}**`.replace('a**', '**')])
-    assert.ok(filter.mayHold(compileNamespaces({ globs: [glob] })), glob);
-  assert.ok(!filter.mayHold(compileNamespaces({ globs: [`${deep('x')}/**`] })));
+    assert.ok(filter.mayHold(keysOf(compileNamespaces({ globs: [glob] }))), glob);
+  assert.ok(!filter.mayHold(keysOf(compileNamespaces({ globs: [`${deep('x')}/**`] }))));
 });
 
 test('a filter holds every name and the paths above it, and few others', () => {
@@ -107,7 +148,7 @@ test('a filter holds every name and the paths above it, and few others', () => {
   for (const name of names) writer.add(Buffer.from(name));
   const bytes = finish(writer.encode());
   const filter = NameFilter.decode(bytes);
-  const mayHold = (glob: string): boolean => filter.mayHold(compileNamespaces({ globs: [glob] }));
+  const mayHold = (glob: string): boolean => filter.mayHold(keysOf(compileNamespaces({ globs: [glob] })));
   for (const name of names) assert.ok(mayHold(name), name);
   for (const glob of ['/shop/**', '/shop/7/*', '/shop/7/order-x*', '/sh*', '/**/*', '**/x'])
     assert.ok(mayHold(glob), glob);

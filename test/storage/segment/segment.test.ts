@@ -25,6 +25,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
     segmentBytes: 64 * 1024,
     openDatabases,
     nameFilters: new ByteBudget(1024),
+    jointFilters: new ByteBudget(1024),
     healing: { source: undefined, observer: UNOBSERVED },
     onFailure,
   });
