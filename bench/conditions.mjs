@@ -1,8 +1,9 @@
 // Usage: npm run setup && node bench/conditions.mjs [ROUNDS]
 // Conditional appends beside plain ones: three replicas on loopback, one client, and a log of BENCH_EVENTS events (10
 // million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
-// on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a second,
-// latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a line.
+// on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a
+// second, latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a
+// line. It waits until the nodes have indexed the log, which takes them a quarter of an hour on two cores.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';

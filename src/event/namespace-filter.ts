@@ -15,7 +15,7 @@ export function compileNamespaces(
   path = '',
 ): NamespaceFilter {
   // Most conditions are of this kind, and there is one for each append.
-  if (globs.length > 0 && exclude.length === 0 && !ignoreCase && globs.every(isPlainName)) return new Names(globs);
+  if (globs.length > 0 && exclude.length === 0 && !ignoreCase && globs.every(isPlainName)) return filterOfNames(globs);
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
   const wanted = [compile(only, others.length === 0 && path === '' ? 'glob' : `${path}globs[0]`)];
@@ -23,7 +23,7 @@ export function compileNamespaces(
   const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
   const prefixes = wanted.map(({ literalPrefix }) => literalPrefix);
   return {
-    prefixes: prefixes.filter((prefix, at) => !isCovered(prefix, at, prefixes)),
+    prefixes: shortestOf(prefixes),
     names: wanted.every(({ names }) => names !== undefined) ? prefixes : undefined,
     matches: (namespace) =>
       wanted.some((filter) => filter.matches(namespace)) && !unwanted.some((filter) => filter.matches(namespace)),
@@ -35,17 +35,8 @@ function isPlainName(pattern: string): boolean {
   return pattern.length <= LIMITS.globBytes && /^[\w/.:@+-]+$/.test(pattern);
 }
 
-class Names implements NamespaceFilter {
-  readonly names: readonly string[];
-  readonly matches = (namespace: string): boolean => this.names.includes(namespace);
-
-  constructor(names: readonly string[]) {
-    this.names = names;
-  }
-
-  get prefixes(): readonly string[] {
-    return this.names.filter((name, at) => !isCovered(name, at, this.names));
-  }
+function filterOfNames(names: readonly string[]): NamespaceFilter {
+  return { prefixes: shortestOf(names), names, matches: (namespace) => names.includes(namespace) };
 }
 
 /** Compares the lower-case forms of pattern and namespace. */
@@ -66,6 +57,10 @@ export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): Namespac
     names: (filter.names ?? to.names)?.filter((name) => filter.matches(name) && to.matches(name)),
     matches: (namespace) => filter.matches(namespace) && to.matches(namespace),
   };
+}
+
+function shortestOf(prefixes: readonly string[]): string[] {
+  return prefixes.filter((prefix, at) => !isCovered(prefix, at, prefixes));
 }
 
 /** Whether another prefix says all that this one does; of equal ones the first stays. */

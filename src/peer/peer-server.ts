@@ -1,4 +1,4 @@
-import { type ActorId, type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
+import { type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
 import { compileConditions } from '../event/index.js';
 import type { Logger } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
@@ -130,14 +130,14 @@ export class PeerServer {
           },
           (error: unknown) => inbound.end(error),
         );
-      return this.propose(inbound.caller.actor, request, answer);
+      return this.propose(inbound, request, answer);
     });
     await this.lasting(inbound, received);
   }
 
   /** Returns a promise while a large batch is checked: those behind it wait, and so keep their order. */
   private propose(
-    from: ActorId,
+    inbound: InboundStream,
     { group, packed, producer, conditions }: proto.ForwardRequest,
     answer: (proposed: Promise<Proposed>) => void,
   ): Promise<void> | undefined {
@@ -149,7 +149,11 @@ export class PeerServer {
         stamp: stampFromPeer(producer),
         conditions: compileConditions(conditionsFromProto(conditions)),
       };
-      const propose = (): void => answer(this.options.events.onForward(from, groupId(group), batch));
+      const propose = (): void => {
+        // It must not come behind batches of the stream that has taken the place of this one.
+        if (!inbound.current) throw new FlotillaError('NO_LEADER', 'the link has ended; nothing was proposed');
+        answer(this.options.events.onForward(inbound.caller.actor, groupId(group), batch));
+      };
       // The node that took the batch in has checked it, too; but what enters the log here stays, whatever that node is.
       const checking = this.options.checkBody(packed);
       if (checking instanceof Promise) return checking.then(propose).catch(refuse);

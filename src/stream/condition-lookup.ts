@@ -65,7 +65,7 @@ export class ConditionLookup {
 
   /** Whether a batch is one for {@link lastEventsInTurns}. */
   takesTurns(body: PackedBody): boolean {
-    return !isSmall(body) && this.areInUse;
+    return !isSmall(body) && this.areInUse && this.options.group.role === 'leader';
   }
 
   /** What later conditions need to know of a small batch; undefined for a large one, and where none are in use. */

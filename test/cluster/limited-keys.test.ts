@@ -32,6 +32,16 @@ test('an API key for a part of everything', async (context) => {
       });
   });
 
+  await context.test('reads and lists the one namespace that it is limited to', async () => {
+    await admin.append([{ namespace: '/orders/1' }, { namespace: '/orders/10' }]);
+    const apiKey = await keyWith('one-order', { ...on('default', 'read'), namespaces: ['/orders/1'] });
+    const client = cluster.client({ ca, apiKey });
+    const seen: string[] = [];
+    for await (const { namespace } of client.read()) seen.push(namespace);
+    for await (const { namespace } of client.namespaces()) seen.push(namespace);
+    assert.deepEqual(seen, ['/orders/1', '/orders/1']);
+  });
+
   await context.test('has its rate limit for events that are not stored, too', async () => {
     const { secret } = await admin.access.createKey('slow', [on('default', 'append')], { rateLimits: ['append=1/h'] });
     const client = cluster.client({ ca, apiKey: secret });

@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { AssertionFailure, actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
+import {
+  AssertionFailure,
+  actorId,
+  counter,
+  FlotillaError,
+  invalidArgument,
+  logIndex,
+  term,
+} from '../../src/base/index.js';
 import { NO_PRODUCER, type ProducerStamp } from '../../src/event/index.js';
 import { type ClockMessage, checkPackedBody, type PackedBody, packBody } from '../../src/wire/index.js';
 import { GROUP, heartbeat, makeMembers, pair, startNode, until } from './peer-fixture.js';
@@ -90,6 +99,28 @@ test('a forwarded body that a client could not send is refused', async (context)
   assert.equal(forwarded, 0);
   await a.links.forward(two.actor, GROUP, { body: sound });
   assert.equal(forwarded, 1);
+});
+
+test('a forwarded batch that takes long to check is not overtaken, and nor is its refusal lost', async (context) => {
+  const proposed: string[] = [];
+  const { a, two } = await pair(context, {
+    checkBody: ({ body }) => {
+      const text = Buffer.from(body).toString();
+      if (text === 'quick') return undefined;
+      return turn().then(() => (text === 'slow' ? undefined : Promise.reject(invalidArgument('it is wrong'))));
+    },
+    onForward: async (_from, _group, { body }) => {
+      proposed.push(Buffer.from(body.body).toString());
+      return { firstCounter: counter(1), actor: actorId(1), index: logIndex(1), term: term(1) };
+    },
+  });
+  const forward = (text: string): Promise<unknown> => a.links.forward(two.actor, GROUP, { body: bodyOf(text) });
+  await Promise.all([
+    forward('slow'),
+    assert.rejects(forward('wrong'), { code: 'INVALID_ARGUMENT' }),
+    forward('quick'),
+  ]);
+  assert.deepEqual(proposed, ['slow', 'quick']);
 });
 
 test('without a link a batch is certainly not proposed', async (context) => {

@@ -190,6 +190,9 @@ export class LinkKeeper {
       this.following = false;
       this.options.onReady();
     }
+    // Another one was named meanwhile.
+    if (this.leader !== undefined && this.leader !== address && this.state.name !== 'closed')
+      await this.follow(this.leader);
   }
 
   /** Goes over to a link that was opened beside the one in use, unless another node leads by now. */

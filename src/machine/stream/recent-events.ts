@@ -64,7 +64,10 @@ export class RecentEvents {
    */
   forget(index: LogIndex): LogIndex | undefined {
     let kept = this.parts.length;
-    for (let names = 0; kept > 0 && names < this.options.keptNames; kept--) names += this.parts[kept - 1]?.size ?? 0;
+    const { keptNames, partNames } = this.options;
+    // A large batch has a part of its own, however few names it has.
+    for (let names = 0; kept > 0 && names < keptNames; kept--)
+      names += Math.max(partNames, this.parts[kept - 1]?.size ?? 0);
     while (kept > 0 && (this.parts[kept - 1]?.lastIndex ?? 0) > index) kept--;
     if (kept === 0) return undefined;
     return this.parts.splice(0, kept).at(-1)?.lastIndex;

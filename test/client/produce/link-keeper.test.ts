@@ -181,3 +181,12 @@ test('its follower becomes the leader: it stays there, and does not go over to t
   scene.tick(LIMITS.clientBackoffMaxMs);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1', 'a:1']);
 });
+
+test('the leader changes while the link to it opens: the next one is followed', async (context) => {
+  const scene = new Scene(context, 'a:1');
+  const link = await scene.opened();
+  scene.keeper.leaderKnown(link, 'b:1');
+  scene.keeper.leaderKnown(link, 'c:1');
+  assert.equal((await scene.stands()).closed, true);
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
+});

@@ -203,3 +203,11 @@ test('patterns that take long are held against many names beside others, not whe
   assert.equal(decide(1, 2), 'NOT_READY');
   assert.deepEqual(decide(2, 2), { kind: 'append' });
 });
+
+test('large batches of few names are forgotten as soon as those of many', () => {
+  const recent = new RecentEvents({ partNames: 10, keptNames: 30 });
+  const events = [{ namespace: '/a', type: '', position: 0 }];
+  for (let at = 1; at <= 20; at++)
+    recent.add(unplaced(events), { index: logIndex(at), baseCounter: counter(at), actor: ACTOR });
+  assert.equal(recent.forget(logIndex(20)), 17);
+});
