@@ -130,7 +130,8 @@ test(
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     const names = Array.from({ length: LIMITS.channels }, (_, n) => `channel-${n}`);
-    await Promise.all(names.map((name) => client.channel(name).create()));
+    // Each such call dials by itself: hundreds at once take a slow machine longer than a client waits to connect.
+    while (names.length > 0) await Promise.all(names.splice(0, 16).map((name) => client.channel(name).create()));
     await assert.rejects(client.channel('more').create(), { code: 'LIMIT_REACHED', message: /256 channels/ });
     assert.equal((await client.channel('CHANNEL-7').create()).name, 'channel-7', 'that one is there');
     await client.channel('channel-7').delete();
