@@ -2,21 +2,13 @@
 // Whether time tells a caller that is limited to /a/** of other events. It makes pairs of calls that differ only in
 // what is hidden from it, in turn: the first meets some of 100,000 hidden events, the second none. One JSON object a
 // line, with the quartiles of both in milliseconds.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { CertificateAuthority, ClusterKey } from '../dist/src/security/index.js';
 import { startCluster } from './cluster.mjs';
+import { scratchKey } from './cluster-key.mjs';
 import { print, quantile } from './slices.mjs';
 
 const rounds = Number(process.argv[2] ?? 40);
-const folder = await mkdtemp(join(tmpdir(), 'flotilla-bench-key-'));
-const key = ClusterKey.generate();
-const keyFile = join(folder, 'cluster.key');
-await writeFile(keyFile, key.text, { mode: 0o600 });
-const authority = new CertificateAuthority(key.authorityKey);
-const ca = authority.certificate;
+const { keyFile, ca, identity, removeKey } = await scratchKey();
 
 /** A refusal is an answer, too. */
 async function timeOf(call) {
@@ -33,7 +25,7 @@ async function timeOf(call) {
 const cluster = await startCluster({ size: 1, serverArguments: ['--cluster-key', keyFile], ca });
 try {
   const { hosts } = cluster;
-  const admin = new FlotillaClient({ hosts, ca, identity: authority.identify('bench', []) });
+  const admin = new FlotillaClient({ hosts, ca, identity });
   const [cause, childless] = (await admin.append([{ namespace: '/a/cause' }, { namespace: '/a/childless' }])).ids();
   const hidden = { namespace: '/b/there', type: 'there', data: 'there', parentId: cause };
   for (let sent = 0; sent < 100_000; sent += 1000) await admin.append(Array.from({ length: 1000 }, () => hidden));
@@ -55,5 +47,5 @@ try {
   await Promise.all([admin.close(), client.close()]);
 } finally {
   await cluster.stop();
-  await rm(folder, { recursive: true });
+  await removeKey();
 }

@@ -2,27 +2,19 @@
 // What TLS and authorization cost: three replicas with a cluster key and a producer that is limited to some namespaces,
 // beside three without, in alternating slices. Two clusters of one kind differ for as long as they run, so it takes
 // several pairs of them (default 3). One JSON object a line, with quartiles.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { CertificateAuthority, ClusterKey } from '../dist/src/security/index.js';
 import { startCluster } from './cluster.mjs';
+import { scratchKey } from './cluster-key.mjs';
 import { alternate, print } from './slices.mjs';
 
 const data = Buffer.alloc(128, 65);
 const batch = Array.from({ length: 480 }, (_, n) => ({ namespace: `/s/a/${n % 10}`, data }));
 
-const folder = await mkdtemp(join(tmpdir(), 'flotilla-bench-key-'));
-const key = ClusterKey.generate();
-const keyFile = join(folder, 'cluster.key');
-await writeFile(keyFile, key.text, { mode: 0o600 });
-const authority = new CertificateAuthority(key.authorityKey);
-const ca = authority.certificate;
+const { keyFile, ca, identity, removeKey } = await scratchKey();
 
 async function limitedClient({ hosts }) {
-  const admin = new FlotillaClient({ hosts, ca, identity: authority.identify('bench', []) });
+  const admin = new FlotillaClient({ hosts, ca, identity });
   const { secret } = await admin.access.createKey('bench', [{ actions: ['append'], namespaces: ['/s/**'] }]);
   await admin.close();
   // Every node knows a key within a second.
@@ -48,4 +40,4 @@ for (let pair = 0; pair < Number(process.argv[2] ?? 3); pair++) {
     await Promise.all([plain.stop(), secured.stop()]);
   }
 }
-await rm(folder, { recursive: true });
+await removeKey();

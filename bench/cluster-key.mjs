@@ -1,0 +1,16 @@
+// The key of a secured cluster, for the benchmarks beside this file.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { CertificateAuthority, ClusterKey } from '../dist/src/security/index.js';
+
+/** A new key in a scratch file. `ca` and `identity` make a client that may do everything. */
+export async function scratchKey() {
+  const folder = await mkdtemp(join(tmpdir(), 'flotilla-bench-key-'));
+  const key = ClusterKey.generate();
+  const keyFile = join(folder, 'cluster.key');
+  await writeFile(keyFile, key.text, { mode: 0o600 });
+  const authority = new CertificateAuthority(key.authorityKey);
+  const removeKey = () => rm(folder, { recursive: true });
+  return { keyFile, ca: authority.certificate, identity: authority.identify('bench', []), removeKey };
+}
