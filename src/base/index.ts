@@ -6,6 +6,7 @@ export * from './bytes.js';
 export * from './call-limit.js';
 export * from './caller.js';
 export * from './connection-limit.js';
+export * from './consecutive.js';
 export * from './dropping-queue.js';
 export * from './errors.js';
 export * from './identifiers.js';

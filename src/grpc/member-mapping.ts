@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { consecutive, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
 import type { Delivery, Refusal } from '../stream/index.js';
 import { eventToProto, failureToProto, packGathered, type proto, receiptToProto } from '../wire/index.js';
@@ -20,7 +20,7 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
     left -= 1 + more;
     if (left < 0)
       throw invalidArgument(`settlement.answers: they are for more than the ${LIMITS.groupMemberEvents} of a member`);
-    const ids = Array.from({ length: 1 + more }, (_, position) => deliveryId + position);
+    const ids = consecutive(deliveryId, 1 + more);
     if (outcome.$case === 'done') acknowledged.push(...ids);
     else if (outcome.$case === 'extend') extended.push(...ids);
     else if (outcome.$case === 'park') refused.push(...ids.map((id) => ({ id, parkedFor: outcome.value })));

@@ -1,4 +1,4 @@
-import { counter, FlotillaError, finish, messageOf, type Work } from '../base/index.js';
+import { consecutive, counter, FlotillaError, finish, messageOf, type Work } from '../base/index.js';
 import { DEAD_LETTERS_FLAG, type Event, type StoredBatch } from '../event/index.js';
 import { type BodyReader, openingBody } from './batch-body.js';
 import type { Filter } from './filter.js';
@@ -55,19 +55,23 @@ const NAMES_AT_ONCE = 16;
 /** So many events are looked into without an interruption. */
 const EVENTS_AT_ONCE = 64;
 
-/** {@link selectEvents}, with places to interrupt it: there may be as many long namespaces as events. */
+/**
+ * {@link selectEvents}, with places to interrupt it: there may be as many long namespaces as events. `opened`: the
+ * batch's body, where the caller has it.
+ */
 export function* selectingEvents(
   batch: StoredBatch,
   filter: Filter,
   afterCounter: number,
   beforeCounter: number,
+  opened?: BodyReader,
 ): Work<Selection> {
   const { baseCounter, count } = batch.header;
   const { namespaces, condition } = filter;
   const first = Math.max(0, afterCounter - baseCounter + 1);
   const end = Math.min(count, beforeCounter - baseCounter);
   if (first >= end) return 'none';
-  const reader = yield* openingStoredBatch(batch);
+  const reader = opened ?? (yield* openingStoredBatch(batch));
   const wanted: boolean[] = [];
   for (const name of reader.namespaces) {
     wanted.push(namespaces.matches(name));
@@ -98,7 +102,7 @@ export function eventsOf(batch: StoredBatch, selection: Selection = 'all'): Even
 /** What was selected of a batch of `count` events. */
 export function positionsOf(selection: Selection, count: number): readonly number[] {
   if (selection === 'none') return [];
-  return selection === 'all' ? Array.from({ length: count }, (_, position) => position) : selection;
+  return selection === 'all' ? consecutive(0, count) : selection;
 }
 
 /** The events at these positions of an opened batch, each decoded when it is asked for. */

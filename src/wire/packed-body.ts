@@ -125,7 +125,7 @@ class DistinctTexts {
     if (this.distinct.length <= 2 ** 8) return Buffer.from(this.positions);
     const column = Buffer.allocUnsafe(this.positions.length * 2);
     const view = viewOf(column);
-    for (const [at, position] of this.positions.entries()) view.setUint16(at * 2, position, true);
+    for (let at = 0; at < this.added; at++) view.setUint16(at * 2, this.positions[at] ?? 0, true);
     return column;
   }
 }

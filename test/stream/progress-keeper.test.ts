@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
 import { decodeProgress, type GroupProgress, type Progress } from '../../src/machine/stream/index.js';
-import type { OpenEvent } from '../../src/stream/consumers/lanes.js';
+import { OpenEvent, Slabs } from '../../src/stream/consumers/open-event.js';
 import { ProgressKeeper } from '../../src/stream/consumers/progress-keeper.js';
 import { groupAt } from '../support/consumer-group.js';
 
@@ -10,7 +10,7 @@ function openEvent(at: number): OpenEvent {
   const id = { counter: counter(at), actor: actorId(1) };
   const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
   const event = { id, namespace: '/a', timestampMs: 0, data: new Uint8Array(0), ...nothing };
-  return { event, range: [at, at], place: { first: at, isSettled: false }, attempts: 0 };
+  return Object.assign(new OpenEvent(event, new Slabs()), { place: { first: at, isSettled: false } });
 }
 
 test('what could not be written down stays open: the group does not go past it', async () => {

@@ -1,15 +1,15 @@
 import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
 import { type CounterRange, isIn } from '../../machine/stream/index.js';
 import { compileFilter, type Filter, type FilterTerms } from '../../wire/index.js';
 import { GlobReads } from '../glob-reads.js';
 import type { StreamLog } from '../ports.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
 import { firstOf, type StreamGroup } from '../stream-group.js';
-import { type GroupShare, weightOf } from './group-memory.js';
+import type { GroupShare } from './group-memory.js';
+import { OpenEvent, Slabs, weightOf } from './open-event.js';
 import { isOvertaken } from './parked-copies.js';
-import { type Replay, Replays } from './replays.js';
-import { selected } from './selected.js';
+import { Replays } from './replays.js';
+import { selectedAs } from './selected.js';
 
 export interface FeedOptions {
   readonly group: StreamGroup;
@@ -26,9 +26,9 @@ export interface FeedOptions {
 /** Some of a group's events. */
 export interface Fed {
   /** In the order of the stream. */
-  readonly events: readonly Event[];
+  readonly events: readonly OpenEvent[];
   /** They were parked, and come again. */
-  readonly replays: readonly Replay[];
+  readonly replays: readonly OpenEvent[];
   /** All that concerns the group is known up to this counter. */
   readonly through: number;
   /** Events that retention took before they were read. */
@@ -75,9 +75,10 @@ export class Feed {
       this.next = undefined;
       return { events: [], replays: [] };
     }
-    const replays = await this.replays.next();
+    const slabs = new Slabs();
+    const replays = (await this.replays.next()).map(({ event, range }) => new OpenEvent(event, slabs, range));
     if (replays.length > 0) {
-      for (const { event } of replays) memory.changed(weightOf(event));
+      memory.changed(weightOf(replays));
       return { events: [], replays };
     }
     const from = this.next;
@@ -87,16 +88,17 @@ export class Feed {
       const { appliedIndex, machine } = group.state;
       const end = machine.nextCounter - 1;
       const found = await this.matching.next(from, appliedIndex);
-      const wanted = await inTurns(turns, selected(found, this.filter, this.through));
+      const selecting = selectedAs((event) => new OpenEvent(event, slabs), found, this.filter, this.through);
+      const wanted = await inTurns(turns, selecting);
       this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
-      this.through = found.through === appliedIndex ? end : Math.max(this.through, wanted.at(-1)?.id.counter ?? 0);
-      const open = wanted.filter(({ id }) => !isIn(settled, id.counter));
+      this.through = found.through === appliedIndex ? end : Math.max(this.through, wanted.at(-1)?.counter ?? 0);
+      const open = wanted.filter((event) => !isIn(settled, event.counter));
       const [firstLeft] = open.splice(memory.keepable(open));
       if (firstLeft !== undefined) {
-        this.through = firstLeft.id.counter - 1;
+        this.through = firstLeft.counter - 1;
         this.next = undefined;
       }
-      return withOwnData(open);
+      return open;
     });
     return { events, replays };
   }
@@ -110,21 +112,4 @@ export class Feed {
     if (this.next !== undefined && this.next <= index) this.next = undefined;
     return skipped;
   }
-}
-
-/** Small events share a buffer of this size: to allocate one costs more than all else that is done for an event. */
-const SLAB_BYTES = 2048;
-
-/** Copies their data: a view would keep all in memory that was read with it. */
-function withOwnData(events: readonly Event[]): Event[] {
-  let slab = new ArrayBuffer(0);
-  let used = 0;
-  return events.map((event) => {
-    const { byteLength } = event.data;
-    if (used + byteLength > slab.byteLength) [slab, used] = [new ArrayBuffer(Math.max(SLAB_BYTES, byteLength)), 0];
-    const data = new Uint8Array(slab, used, byteLength);
-    data.set(event.data);
-    used += byteLength;
-    return { ...event, data };
-  });
 }

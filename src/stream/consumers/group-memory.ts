@@ -1,13 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
-
-/** What the objects of an event take beside its texts and data, about, and those of a pair of its metadata. */
-const EVENT_OBJECT_BYTES = 512;
-const PAIR_BYTES = 80;
-
-export function weightOf(event: Event): number {
-  return sizeOf(event) + EVENT_OBJECT_BYTES + PAIR_BYTES * (event.metadata?.size ?? 0);
-}
+import { type OpenEvent, weightOf } from './open-event.js';
 
 /** What all consumer groups of a node hold of events that are not settled. */
 export class GroupMemory {
@@ -51,13 +43,13 @@ export class GroupShare {
    * Runs one read when there is memory for it, and holds what it returns. Where all groups hold too much, those that
    * have some wait; one that has none goes on until it is twice as much: a few slow groups keep no others out.
    */
-  async reading(signal: AbortSignal, read: () => Promise<readonly Event[]>): Promise<readonly Event[]> {
+  async reading(signal: AbortSignal, read: () => Promise<readonly OpenEvent[]>): Promise<readonly OpenEvent[]> {
     while (this.mustWait && !signal.aborted) await this.memory.freed(signal);
     let bytes: number = LIMITS.readChunkBytes;
     this.changed(bytes);
     try {
       const events = await read();
-      bytes -= events.reduce((sum, event) => sum + weightOf(event), 0);
+      bytes -= weightOf(events);
       return events;
     } finally {
       this.changed(-bytes);
@@ -65,12 +57,12 @@ export class GroupShare {
   }
 
   /** How many of the events of one read it may keep, at least one: few, where groups hold much already. */
-  keepable(events: readonly Event[]): number {
+  keepable(events: readonly OpenEvent[]): number {
     let left = this.memory.bytes < LIMITS.groupsBytes ? LIMITS.groupBytes / 2 : LIMITS.readResponseBytes;
     let count = 0;
-    for (const event of events) {
+    for (const { weight } of events) {
       if (left <= 0) break;
-      left -= weightOf(event);
+      left -= weight;
       count++;
     }
     return count;

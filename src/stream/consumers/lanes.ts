@@ -1,30 +1,6 @@
 import { BoundedQueue } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
-import type { CounterRange, GroupOrder } from '../../machine/stream/index.js';
-
-/** Where an event stands in the progress of its group. It outlives the event, which may be large. */
-export interface Place {
-  /** Counter of the first that is settled with it. */
-  readonly first: number;
-  /** The log says so, or is about to. */
-  isSettled: boolean;
-}
-
-/** An event that concerns a group and is not settled. */
-export interface OpenEvent {
-  readonly event: Event;
-  /**
-   * What is settled with it: it, and all before it that do not concern the group. Of one that was parked and comes
-   * again these are counters of copies.
-   */
-  readonly range: CounterRange;
-  /** One that was parked and comes again has none. */
-  readonly place: Place | undefined;
-  /** That have failed. */
-  attempts: number;
-  /** The next of its lane, which waits for it. */
-  behind?: OpenEvent | undefined;
-}
+import type { GroupOrder } from '../../machine/stream/index.js';
+import type { OpenEvent } from './open-event.js';
 
 /**
  * Which events may be delivered now. Those of a lane go out one by one, each when the one before it is settled: a lane
@@ -83,8 +59,8 @@ export class Lanes {
     open.behind = undefined;
   }
 
-  private laneOf({ event }: OpenEvent): string | undefined {
+  private laneOf({ namespace }: OpenEvent): string | undefined {
     if (this.order === 'none') return undefined;
-    return this.order === 'namespace' ? event.namespace : '';
+    return this.order === 'namespace' ? namespace : '';
   }
 }

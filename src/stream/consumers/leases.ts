@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
-import type { OpenEvent } from './lanes.js';
 import type { MemberPort } from './member.js';
+import type { OpenEvent } from './open-event.js';
 
 /** An event that a member holds. */
 export interface Held {

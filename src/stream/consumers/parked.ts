@@ -1,7 +1,7 @@
 import { type Event, type EventId, formatEventId, type NamespaceFilter, parseEventId } from '../../event/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import { namespaceBelow, shortReason } from '../system-copy.js';
-import type { OpenEvent } from './lanes.js';
+import type { OpenEvent } from './open-event.js';
 
 /** An event that the members of a group could not deal with. */
 export interface ParkedEvent {

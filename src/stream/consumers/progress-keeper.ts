@@ -10,7 +10,7 @@ import {
   type Progress,
 } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
-import type { OpenEvent, Place } from './lanes.js';
+import type { OpenEvent, Place } from './open-event.js';
 
 /** Appends progress, with a batch or without one. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
@@ -153,10 +153,10 @@ export class ProgressKeeper {
     let acknowledged = 0;
     let parked = 0;
     for (const each of changes) {
-      for (const { range, place } of each.settled) {
-        if (place === undefined) replayed.push(range);
+      for (const open of each.settled) {
+        if (open.place === undefined) replayed.push(open.range);
         // What lies below the position is known to be settled.
-        else if (range[1] > position) settled.push(range);
+        else if (open.counter > position) settled.push(open.range);
       }
       failed.push(...each.failed);
       acknowledged += each.acknowledged;

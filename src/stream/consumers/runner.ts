@@ -1,17 +1,15 @@
 import { FlotillaError, invalidArgument, LIMITS, present, type Term, toFlotillaError } from '../../base/index.js';
-import { sizeOf } from '../../event/index.js';
 import type { Clock, Timer } from '../../group/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
 import type { Fed } from './feed.js';
-import { type GroupShare, weightOf } from './group-memory.js';
-import { Lanes, type OpenEvent } from './lanes.js';
+import type { GroupShare } from './group-memory.js';
+import { Lanes } from './lanes.js';
 import { type Held, idlestOf, Leases, type Member, roomOf } from './leases.js';
 import type { Delivery, MemberPort, Refusal, Seat, Settlement } from './member.js';
+import { type OpenEvent, weightOf } from './open-event.js';
 import { parkedCopy } from './parked.js';
 import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
-
-const NO_FAILURE: FailedEvent = [0, 0, 0];
 
 export interface RunnerOptions {
   readonly group: ConsumerGroup;
@@ -108,19 +106,17 @@ export class Runner {
       while (!signal.aborted) {
         const { events, replays, through, skipped } = await read(signal);
         if (signal.aborted) return;
-        const open = replays.map((replay): OpenEvent => ({ ...replay, place: undefined, attempts: 0 }));
         for (const event of events) {
-          const first = this.known + 1;
-          const place = { first, isSettled: false };
-          open.push({ event, range: [first, event.id.counter], place, attempts: 0, behind: undefined });
-          this.known = event.id.counter;
+          event.place = { first: this.known + 1, isSettled: false };
+          this.known = event.counter;
         }
+        const open = replays.concat(events);
         this.progress.read(open, through, skipped);
         for (const each of open) {
-          const [, attempts, retryMs] = failed.get(each.range[1]) ?? NO_FAILURE;
-          each.attempts = attempts;
+          const failure = failed.size === 0 ? undefined : failed.get(each.range[1]);
+          each.attempts = failure?.[1] ?? 0;
           // What waits for its next attempt goes on doing so under another leader.
-          const pauseMs = retryMs === 0 ? 0 : retryMs - this.options.clock.utcMs();
+          const pauseMs = failure === undefined ? 0 : failure[2] - this.options.clock.utcMs();
           if (this.lanes.add(each, pauseMs > 0)) this.againAfter(pauseMs, each);
         }
         this.plan();
@@ -170,7 +166,7 @@ export class Runner {
         const open = present(this.lanes.next(), 'so many events are ready');
         member.credit--;
         member.inFlight++;
-        member.unsentBytes += sizeOf(open.event);
+        member.unsentBytes += open.size;
         events.push(open);
       }
     }
@@ -183,7 +179,7 @@ export class Runner {
   private send(member: Member, events: readonly OpenEvent[]): void {
     const untilMs = this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs;
     const deliveries = events
-      .toSorted((left, right) => left.event.id.counter - right.event.id.counter)
+      .toSorted((left, right) => left.counter - right.counter)
       .map((open): Delivery => {
         const id = this.leases.give(open, member, untilMs);
         return { id, attempt: open.attempts + 1, event: open.event };
@@ -253,7 +249,7 @@ export class Runner {
 
   private closed(settled: readonly OpenEvent[]): void {
     for (const open of settled) this.lanes.settled(open);
-    this.options.memory.changed(-settled.reduce((sum, { event }) => sum + weightOf(event), 0));
+    this.options.memory.changed(-weightOf(settled));
     if (!this.isFull) this.roomMade();
     this.plan();
     this.planPosition();
