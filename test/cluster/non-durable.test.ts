@@ -11,17 +11,24 @@ interface Listening {
   readonly heard: string[];
   /** It had to go on at another node, and may have missed what came meanwhile. */
   hasMoved: boolean;
+  /** It is on its way there. */
+  isMoving: boolean;
 }
 
 /** Follows a stream for what is not stored; resolves when it hears all that comes. */
 async function listen(client: FlotillaClient, options: ReadOptions = {}): Promise<Listening> {
-  const listening: Listening = { heard: [], hasMoved: false };
+  const listening: Listening = { heard: [], hasMoved: false, isMoving: false };
   const onReconnect = (): void => {
     listening.hasMoved = true;
+    listening.isMoving = true;
   };
   await new Promise<void>((resolve, reject) => {
+    const onCaughtUp = (): void => {
+      listening.isMoving = false;
+      resolve();
+    };
     const follow = async (): Promise<void> => {
-      const tail = client.tail({ fromNow: true, nonDurable: true, onCaughtUp: resolve, onReconnect, ...options });
+      const tail = client.tail({ fromNow: true, nonDurable: true, onCaughtUp, onReconnect, ...options });
       for await (const event of tail) listening.heard.push(`${event.durable ? event.id : ''}${event.text()}`);
     };
     // It ends with the client.
@@ -78,7 +85,8 @@ test('events that are not stored reach those who listen at any node, in order, a
   const listeners = [...all, part, some];
   await until('all listen under another leader', async () => {
     await publisher.publish(namespaces.map((namespace) => ({ namespace, type: 'moved', data: 'again' })));
-    return listeners.every(({ heard }) => heard.includes('again'));
+    // One may have heard it, and then have lost its node, which had not heard of the new leader in time.
+    return listeners.every(({ heard, isMoving }) => heard.includes('again') && !isMoving);
   });
   for (const each of listeners) each.hasMoved = false;
   await publishAndHear(100);

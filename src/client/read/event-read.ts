@@ -54,7 +54,7 @@ export interface ReadOptions extends FilterOptions {
   readonly consistency?: 'confirmed' | 'local' | undefined;
   /** What the read stands on; once, before the first event. */
   readonly onStarted?: ((started: ReadStarted) => void) | undefined;
-  /** Only in a tail, once: everything there was at its start has been delivered. */
+  /** Only in a tail: everything there was at its start has been delivered. Called again after each `onReconnect`. */
   readonly onCaughtUp?: (() => void) | undefined;
   /** The connection was lost, or its node refused; the read goes on elsewhere. */
   readonly onReconnect?: ((cause: FlotillaError) => void) | undefined;
