@@ -22,6 +22,8 @@ import { print } from './slices.mjs';
 
 const rounds = Number(process.argv[2] ?? 3);
 const EVENTS = Number(process.env.BENCH_EVENTS ?? 200_000);
+/** These are printed and not counted: V8 takes some thousand entries of the log to compile what deals with them. */
+const WARM_UP_ROUNDS = 3;
 const NAMESPACES = 10_000;
 const BATCH_EVENTS = 500;
 /** Events that a member deals with at once, and that JetStream's client asks for. */
@@ -190,11 +192,12 @@ try {
   if (peer !== undefined) running.push(peer);
   const ratios = { 'one member / plain read': [], 'eight members / plain read': [] };
   if (peer !== undefined) Object.assign(ratios, { 'one member / JetStream': [], 'eight members / JetStream': [] });
-  for (let round = 1; round <= rounds; round++) {
+  for (let round = 1; round <= WARM_UP_ROUNDS + rounds; round++) {
     const plain = await flotilla.plain();
     const one = await flotilla.group(round, 1);
     const jetstream = await peer?.consume(round);
     const eight = await flotilla.group(round, 8);
+    if (round <= WARM_UP_ROUNDS) continue;
     ratios['one member / plain read'].push(one / plain);
     ratios['eight members / plain read'].push(eight / plain);
     ratios['one member / JetStream']?.push(one / jetstream);
