@@ -1,5 +1,13 @@
 import { type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../base/index.js';
-import { follows, type LogRecord, type LogTail, sealRecord, tailAfter, type UnsealedRecord } from '../wire/index.js';
+import {
+  follows,
+  type LogRecord,
+  type LogTail,
+  sealRecord,
+  tailAfter,
+  type UnsealedRecord,
+  withOwnMemory,
+} from '../wire/index.js';
 import type { GroupLog, GroupObserver } from './ports.js';
 import { type CacheBudget, RecordCache } from './record-cache.js';
 
@@ -53,7 +61,7 @@ export class HotLog {
 
   /** Takes over a leader's records, in place of whatever stood there. */
   replaceFrom(records: readonly LogRecord[]): void {
-    for (const record of records) {
+    for (const record of withOwnMemory(records)) {
       if (record.index <= this.end.index) this.truncateBefore(record);
       if (!follows(this.end, record)) {
         throw new FlotillaError(

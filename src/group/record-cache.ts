@@ -54,8 +54,8 @@ export class CacheBudget {
   }
 }
 
-/** What a record takes in memory beside its bytes: its object and two views. */
-const RECORD_OBJECT_BYTES = 400;
+/** What a record takes in memory beside its bytes: its object and numbers, two views and their buffer. */
+const RECORD_OBJECT_BYTES = 700;
 
 /** What a record with so many bytes takes in memory. */
 export function weightOf({ bytes }: Pick<LogRecord, 'bytes'>): number {

@@ -109,7 +109,8 @@ export interface UnsealedRecord {
 
 /** Makes the record behind `tail`. `fill` writes the payload in place: a batch's bytes are copied only once. */
 export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payload: Buffer) => void): LogRecord {
-  const bytes = Buffer.allocUnsafe(RECORD_HEADER_BYTES + record.payloadBytes);
+  // Not from Node's pool: see `withOwnMemory`.
+  const bytes = Buffer.allocUnsafeSlow(RECORD_HEADER_BYTES + record.payloadBytes);
   const view = viewOf(bytes);
   const index = logIndex(tail.index + 1);
   view.setUint8(0, RECORD_FORMAT);
@@ -172,6 +173,25 @@ export function openRecord(bytes: Uint8Array): LogRecord {
   };
 }
 
+/**
+ * The same records, in memory that holds little else. A record that is a view keeps all of its buffer: one of a hundred
+ * bytes would keep the 8 KiB of Node's pool, or the whole message that it came in, as long as it is cached.
+ */
+export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord[] {
+  const buffer = records[0]?.bytes.buffer;
+  const usedBytes = records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+  const isTight = usedBytes >= TIGHT_SHARE * (buffer?.byteLength ?? 0);
+  if (isTight && records.every(({ bytes }) => bytes.buffer === buffer)) return records;
+  return records.map((record) => {
+    const bytes = Buffer.allocUnsafeSlow(record.bytes.byteLength);
+    bytes.set(record.bytes);
+    return { ...record, bytes, payload: bytes.subarray(RECORD_HEADER_BYTES) };
+  });
+}
+
+/** Records that fill so much of one buffer are not copied: large ones come so, and they are cached together. */
+const TIGHT_SHARE = 7 / 8;
+
 function newer(what: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
@@ -201,8 +221,7 @@ export function follows(tail: LogTail, record: RecordHeader): boolean {
   );
 }
 
-/** The batches of an events record, in order. */
-/** The batches of events in a record. */
+/** The batches of events in a record, in order. */
 export function batchesOf(record: LogRecord): StoredBatch[] {
   return partsOf(record).filter(({ header }) => header.count > 0);
 }

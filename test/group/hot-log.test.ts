@@ -6,6 +6,7 @@ import { HotLog } from '../../src/group/hot-log.js';
 import type { GroupObserver } from '../../src/group/ports.js';
 import { CacheBudget } from '../../src/group/record-cache.js';
 import type { StateMachine } from '../../src/machine/index.js';
+import { openRecord } from '../../src/wire/index.js';
 import { emptyGroupDisk, MemoryStorage } from '../support/memory-storage.js';
 
 const GROUP = groupId(1);
@@ -58,4 +59,24 @@ test('indexOfTime is that of the plain list, whatever is in memory and whatever 
       },
     ),
   );
+});
+
+test('cached records keep no more memory than they count for, whatever they were made or sent with', () => {
+  const cacheBytes = 1024 * 1024;
+  const [{ log: leader }, { log: follower }] = [newLog(cacheBytes), newLog(cacheBytes)];
+  for (let count = 0; count < 1000; count++) {
+    const { bytes } = leader.seal({ kind: 'no-op', term: term(0), eventCount: 0, payloadBytes: 48 });
+    // Whatever else a node does takes from Node's pool, too; and a message has more in it than one group's record.
+    const message = Buffer.concat([Buffer.alloc(3000), bytes]);
+    follower.replaceFrom([openRecord(message.subarray(3000))]);
+  }
+  for (const log of [leader, follower]) {
+    const records = log.hot(logIndex(1), log.tail.index, cacheBytes) ?? [];
+    const buffers = new Set(records.flatMap(({ bytes, payload }) => [bytes.buffer, payload.buffer]));
+    assert.equal(records.length, 1000);
+    assert.equal(
+      [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0),
+      100_000,
+    );
+  }
 });
