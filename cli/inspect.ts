@@ -41,7 +41,9 @@ function clusterText(clusterId: string | undefined): string {
   return clusterId === undefined ? 'in no cluster yet' : `cluster ${clusterId}`;
 }
 
-function groupText({ group, stream, incarnation, hardState, marker, membership, segments }: InspectedGroup): string {
+function groupText(inspected: InspectedGroup): string {
+  const { group, stream, incarnation, hardState, marker, membership, segments, journaledThrough } = inspected;
+  const journal = journaledThrough === undefined ? '' : `\n    journal     through record ${journaledThrough}`;
   const state = typeof hardState === 'string' ? hardState : `term ${hardState.term}, vote ${hardState.vote ?? 'none'}`;
   const mark =
     typeof marker === 'string'
@@ -58,7 +60,7 @@ function groupText({ group, stream, incarnation, hardState, marker, membership, 
   return `
   group ${group}${stream === undefined ? '' : `, stream ${stream}`}, incarnation ${incarnation ?? 'unknown'}
     hard state  ${state}
-    marker      ${mark}
+    marker      ${mark}${journal}
     members     ${members}
 ${alignedLines(rows)
   .map((line) => `    ${line}\n`)

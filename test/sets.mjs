@@ -100,6 +100,7 @@ export const SLOW = [
   'test/storage/level/',
   'test/storage/log/group-store.test.ts',
   'test/storage/log/log-begin.test.ts',
+  'test/storage/log/journal.test.ts',
   'test/storage/log/log-recovery.test.ts',
   'test/storage/log/overlap.test.ts',
   'test/storage/log/segment-repairs.test.ts',

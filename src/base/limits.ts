@@ -298,6 +298,11 @@ export const LIMITS = {
   readChunkBytes: 1 * MiB,
   /** Waiting writes are merged into one up to this size (or one larger write). */
   writeGroupBytes: 8 * MiB,
+  /** A group's part of a write shares the journal's fsync where it is no larger than this. */
+  journaledWriteBytes: 16 * KiB,
+  /** The journal is drained when its records take so much memory, and by so many groups beside each write. */
+  journalBytes: 16 * MiB,
+  groupsFlushedAtOnce: 8,
   /** Calls of persist that may wait behind the one under way. */
   pendingPersists: 65536,
   /** What stands before a log's begin, as it is sent to a follower that lacks it … */

@@ -7,6 +7,8 @@ export const TIME_LIMITS = {
   watchdogTimeoutMsMax: 3_600_000,
   /** How long the marker of a write may wait for its fsync. */
   markerSyncMs: 50,
+  /** The journal is drained when its first record is so old. */
+  journalAgeMs: 10_000,
   /** How long a follower may not know of a commit that no append has told it of. */
   commitNoticeMs: 5,
   /** How long a node waits, after it stopped leading, for the fate of what it had proposed. */

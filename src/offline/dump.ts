@@ -7,6 +7,7 @@ import { StreamMachine } from '../machine/stream/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
 import { nodeDisk } from '../storage/level/index.js';
+import { journalPathOf } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import {
   batchesOf,
@@ -17,7 +18,7 @@ import {
   type LogRecord,
   selectEvents,
 } from '../wire/index.js';
-import { type HeldNode, type StoppedNodeAddress, withHeldNode, withMirror } from './held-node.js';
+import { type HeldNode, isThere, type StoppedNodeAddress, withHeldNode, withMirror } from './held-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
 /** How far a dump goes: an event's counter, and its actor where that is said. */
@@ -98,15 +99,18 @@ async function withStoppedGroup<Result>(
   // Of a damaged identity no more is known; the log may be whole all the same.
   const found = await readIdentity(path).catch(() => undefined);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
-  const groupIn = (folder: string): string => join(groupsPathOf(folder), String(group));
-  return await withMirror(groupIn(path), groupIn(scratchPath), async () => {
-    const storage = await openFolder({ path: scratchPath, identity, disk: nodeDisk });
-    try {
-      return await action(storage.group(group));
-    } finally {
-      await storage.close();
-    }
-  });
+  const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
+  const open = (): Promise<Result> =>
+    withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
+      const storage = await openFolder({ path: scratchPath, identity, disk: nodeDisk });
+      try {
+        return await action(storage.group(group));
+      } finally {
+        await storage.close();
+      }
+    });
+  const journal = journalPathOf(groupsPath);
+  return (await isThere(journal)) ? await withMirror(journal, journalPathOf(mirrorPath), open) : await open();
 }
 
 /** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */

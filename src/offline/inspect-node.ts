@@ -19,8 +19,9 @@ import {
   type Predecessor,
   readIdentity,
 } from '../storage/directory/index.js';
+import { unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { hardStateOf, type Marker } from '../storage/log/index.js';
+import { hardStateOf, journaledIn, type Marker } from '../storage/log/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
 import { heldClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
@@ -47,6 +48,8 @@ export interface InspectedGroup {
   /** The latest in the log. */
   readonly membership: Membership | undefined;
   readonly segments: readonly InspectedSegment[];
+  /** The last record, where a crash has left it only in the node's journal. */
+  readonly journaledThrough?: LogIndex;
 }
 
 export interface InspectedSegment {
@@ -84,10 +87,14 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
     // Where the catalogue is damaged, the groups have to be told apart by their numbers.
     const { streams } = await heldClusterState(held).catch(() => ({ streams: [] }));
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
+    // To tell of damage is left to verify.
+    const journaled = await unlessDamaged(journaledIn(nodeDisk, groupsPathOf(path), names));
     const groups: InspectedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath);
-      groups.push({ ...found, stream: streamOf({ streams }, group)?.name });
+      const last = journaled?.get(group)?.at(-1)?.index;
+      const isAhead = last !== undefined && found.segments.every(({ records }) => (records?.to ?? 0) < last);
+      groups.push({ ...found, stream: streamOf({ streams }, group)?.name, ...(isAhead && { journaledThrough: last }) });
     }
     return { path, actor, identity: await identityOf(path), groups, bytes: await bytesIn(path) };
   });

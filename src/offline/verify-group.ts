@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type LogIndex, messageOf } from '../base/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import type { Marker } from '../storage/log/index.js';
+import { type JournaledRecords, journaledAfter, type Marker } from '../storage/log/index.js';
 import { namespacesPath, verifyIndex } from '../storage/namespace-index/index.js';
 import {
   type ContentsSummary,
@@ -64,7 +64,7 @@ export class GroupVerification {
     this.onProgress = onProgress;
   }
 
-  async run(): Promise<VerifiedGroup> {
+  async run(journaled: JournaledRecords): Promise<VerifiedGroup> {
     const { view } = this;
     this.checkSlots(view.hardState);
     if (view.older !== undefined) this.damaged(view.hardState.path, view.older);
@@ -75,6 +75,7 @@ export class GroupVerification {
       tail = await this.verifySegment(segment, tail, segments[position + 1]);
     }
     this.checkEnd(tail);
+    if (tail !== undefined) this.countJournaled(tail, journaled);
     const { group } = view;
     const { records, events, bytes, damages, notes } = this;
     return { group, segments: segments.length, records, events, bytes, damages, notes };
@@ -233,6 +234,18 @@ export class GroupVerification {
     const { term } = contentOf(hardState.newest) ?? tail;
     if (term < tail.term)
       this.damaged(hardState.path, `its term ${term} is older than the log's ${tail.term}: it was rolled back`);
+  }
+
+  private countJournaled(tail: LogTail, journaled: JournaledRecords): void {
+    try {
+      for (const { eventCount, bytes } of journaledAfter(tail, this.view.group, journaled)) {
+        this.records++;
+        this.events += eventCount;
+        this.bytes += bytes.byteLength;
+      }
+    } catch (error) {
+      this.damaged(this.view.path, messageOf(error));
+    }
   }
 
   private get marker(): Marker | undefined {

@@ -10,9 +10,16 @@ import {
   readKnownMembers,
   readPlan,
 } from '../storage/directory/index.js';
-import { isRemoved } from '../storage/disk/index.js';
+import { isRemoved, readSlots } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { isUnfinished, Tombstones } from '../storage/log/index.js';
+import {
+  isUnfinished,
+  type JournaledRecords,
+  journaledIn,
+  journalPathOf,
+  markerPath,
+  Tombstones,
+} from '../storage/log/index.js';
 import { viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
@@ -48,10 +55,11 @@ export async function verifyNode(
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))
         notes.push(`${join(groupsPathOf(path), name)} is left over; the next start removes it`);
+    const journaled = await verifyJournal(groupsPathOf(path), names, damages);
     const groups: VerifiedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const view = await viewGroup(nodeDisk, join(groupsPathOf(path), String(group)), group, identity?.stampedBoot);
-      groups.push(await new GroupVerification(view, scratchPath, onProgress).run());
+      groups.push(await new GroupVerification(view, scratchPath, onProgress).run(journaled));
       for (const name of await nodeDisk.list(view.path))
         if (/^segments-rebuil(ding|t)$/.test(name))
           notes.push(`${join(view.path, name)} is left of a repair; the next start removes it or puts it in its place`);
@@ -105,6 +113,24 @@ async function verifyNodeFiles(
   // Made anew from the log and from the next hellos.
   await readKnownMembers(nodeDisk, path).catch(note(join(path, 'known-members'), 'start'));
   return identity;
+}
+
+/** Resolves with its records, where they can be relied on. */
+async function verifyJournal(groupsPath: string, names: string[], damages: Damage[]): Promise<JournaledRecords> {
+  const file = journalPathOf(groupsPath);
+  try {
+    const journaled = await journaledIn(nodeDisk, groupsPath, names);
+    for (const slot of (await readSlots(nodeDisk, markerPath(file)))?.damaged ?? [])
+      damages.push({
+        file: markerPath(file),
+        what: `slot ${slot} of two is damaged; the other one is sound`,
+        remedy: 'start',
+      });
+    return journaled;
+  } catch (error) {
+    damages.push({ file, what: messageOf(error), remedy: 'replace' });
+    return new Map();
+  }
 }
 
 async function requireIdentity(path: string): Promise<NodeIdentity> {

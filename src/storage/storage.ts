@@ -1,13 +1,5 @@
 import { join } from 'node:path';
-import {
-  assert,
-  ByteBudget,
-  defaultSegmentBytes,
-  FlotillaError,
-  type GroupId,
-  LIMITS,
-  messageOf,
-} from '../base/index.js';
+import { ByteBudget, defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
 import {
   type Clock,
   type GroupFolder,
@@ -20,21 +12,21 @@ import {
   type UnfinishedGroup,
 } from '../group/index.js';
 import type { StreamLog, StreamStorage } from '../stream/index.js';
-import type { NodeDirectory } from './directory/index.js';
+import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
 import { nodeDisk } from './level/index.js';
 import {
-  bytesOf,
   createGroupFiles,
-  findGroups,
   type GroupSettings,
   type GroupStore,
-  mergeByGroup,
+  type JournaledRecords,
+  notStored,
   openGroup,
   Scrubber,
   Tombstones,
+  tidyGroupsFolder,
   unfinishedPathOf,
-  WriteQueue,
+  Writer,
 } from './log/index.js';
 import { NamespaceIndexer } from './namespace-index/index.js';
 import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } from './segment/index.js';
@@ -80,19 +72,15 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
   private readonly indexer: NamespaceIndexer;
-  private readonly queue = new WriteQueue();
+  private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
   private readonly healing: Healing;
   private readonly scrubber: Scrubber;
-  private writing: Promise<void> | undefined;
-  /** Groups that go as soon as no write is under way. */
-  private readonly leaving = new Map<GroupId, () => void>();
   /** Groups that are being made or removed. */
   private readonly changes = new Set<Promise<unknown>>();
   /** The first failed write. LevelDB's handle may lie after it, so nothing is ever written again. */
   private failure: FlotillaError | undefined;
   private closed = false;
-  private written = 0;
 
   /** @internal Use {@link openStorage}. */
   constructor({
@@ -126,18 +114,23 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       healing: this.healing,
       onFailure: fail,
     };
+    const { stores, indexer } = this;
+    const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
+    this.writer = new Writer({ ...writing, onWrite: () => indexer.noteUse() });
     this.scrubber = new Scrubber({ clock, observer, logs: () => [...this.stores.values()].map(({ log }) => log) });
   }
 
   /** @internal */
   async openGroups(): Promise<void> {
-    const groups = await findGroups(this.settings, this.directory.groupsPath);
-    const opened = await Promise.allSettled(groups.map((id) => this.opening.run(() => this.open(id))));
-    for (const outcome of opened) if (outcome.status === 'rejected') throw outcome.reason;
+    const names = await tidyGroupsFolder(this.settings, this.directory.groupsPath);
+    await this.writer.journal.recover(names, async (journaled) => {
+      const opening = groupIdsAmong(names).map((id) => this.opening.run(() => this.open(id, journaled)));
+      for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
+    });
   }
 
-  private async open(id: GroupId): Promise<void> {
-    const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settings);
+  private async open(id: GroupId, journaled: JournaledRecords): Promise<void> {
+    const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settings, journaled);
     this.stores.set(id, store);
     if (this.directory.identity.clusterId !== undefined || store.untouched) return;
     throw new FlotillaError(
@@ -160,12 +153,12 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
   /** Bytes of records that were written so far. */
   get bytesWritten(): number {
-    return this.written;
+    return this.writer.bytesWritten;
   }
 
   /** Nothing is being written, or waits for it. */
   get isIdle(): boolean {
-    return this.writing === undefined && this.queue.length === 0;
+    return this.writer.isIdle;
   }
 
   group(id: GroupId): StreamLog {
@@ -192,6 +185,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     }
     // No start before this one can have written to it.
     const { bootCounter } = this.directory.identity;
+    await this.writer.journal.admit(created.group);
     await createGroupFiles(path, created, bootCounter, this.settings);
     const store = await openGroup(path, created.group, { bootCounter }, this.settings);
     this.stores.set(created.group, store);
@@ -221,6 +215,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       const { log } = own.storeOf(group);
       own.group(group).noteCommitted(log.tail.index);
       await own.close();
+      await this.writer.journal.admit(group);
       await disk.rename(own.pathOf(group), path);
       await disk.syncDirectory(this.directory.groupsPath);
       await disk.remove(groupsPath);
@@ -276,10 +271,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
   private async remove(id: GroupId): Promise<void> {
     const store = this.storeOf(id);
-    await new Promise<void>((resolve) => {
-      this.leaving.set(id, resolve);
-      this.writing ??= this.writeWaiting();
-    });
+    await this.writer.dismiss(id);
     await store.close(false);
     await removeDirectories(this.settings.disk, this.pathOf(id));
   }
@@ -289,17 +281,13 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     if (this.closed) return Promise.reject(closedStorage());
     const unknown = requests.find(({ group }) => !this.stores.has(group));
     if (unknown !== undefined) return Promise.reject(notStored(unknown.group));
-    return new Promise((resolve, reject) => {
-      const isTaken = this.queue.push({ requests, bytes: bytesOf(requests), resolve, reject });
-      assert(isTaken, `more than ${LIMITS.pendingPersists} writes wait for the disk`);
-      this.writing ??= this.writeWaiting();
-    });
+    return this.writer.persist(requests);
   }
 
   /** Finishes what was asked for, then closes everything. */
   async close(): Promise<void> {
     this.closed = true;
-    await this.writing;
+    await this.writer.finish();
     const { failure } = this;
     await this.abandon();
     if (this.failure !== undefined && this.failure !== failure) throw this.failure;
@@ -312,46 +300,13 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     const stores = [...this.stores.values()];
     this.stores.clear();
     await this.indexer.stop();
-    const closed = await Promise.allSettled(
-      stores.map((store) => store.close(this.failure === undefined && this.closed)),
-    );
+    const closed = await Promise.allSettled([
+      ...stores.map((store) => store.close(this.failure === undefined && this.closed)),
+      this.writer.journal.close(),
+    ]);
     await scrubbed;
     this.settings.openDatabases.stop();
     for (const outcome of closed) if (outcome.status === 'rejected') this.fail(outcome.reason);
-  }
-
-  /** Never rejects: a failure goes to the waiting callers and to `onFailure`. */
-  private async writeWaiting(): Promise<void> {
-    while (this.queue.length > 0 || this.leaving.size > 0) {
-      const calls = this.queue.takeGroup();
-      this.indexer.noteUse();
-      try {
-        const stores: GroupStore[] = [];
-        const writes: Promise<void>[] = [];
-        for (const [id, write] of mergeByGroup(calls.flatMap(({ requests }) => requests))) {
-          const store = this.storeOf(id);
-          stores.push(store);
-          writes.push(store.write(write));
-        }
-        await Promise.all(writes);
-        for (const { bytes } of calls) this.written += bytes;
-        // The marker may have failed beside this write.
-        if (this.failure === undefined) {
-          for (const call of calls) call.resolve();
-          for (const store of stores) await store.log.rollIfFull();
-        }
-      } catch (error) {
-        this.fail(error);
-      }
-      // Those that were answered hear nothing of it.
-      if (this.failure !== undefined) for (const call of calls) call.reject(this.failure);
-      for (const [id, left] of this.leaving) {
-        this.stores.delete(id);
-        left();
-      }
-      this.leaving.clear();
-    }
-    this.writing = undefined;
   }
 
   private fail(error: unknown): void {
@@ -360,7 +315,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       error instanceof FlotillaError
         ? error
         : new FlotillaError('INTERNAL', `a write failed; the node must stop: ${messageOf(error)}`, { cause: error });
-    for (const call of this.queue.drain()) call.reject(this.failure);
+    this.writer.stop(this.failure);
     this.onFailure?.(this.failure);
   }
 
@@ -377,8 +332,4 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
 function closedStorage(): FlotillaError {
   return new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
-}
-
-function notStored(id: GroupId): FlotillaError {
-  return new FlotillaError('NOT_FOUND', `group ${id} is not stored on this node`);
 }

@@ -2,7 +2,7 @@ import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { Semaphore } from '../../group/index.js';
-import { type DatabaseEntry, type Disk, type DiskDatabase, isDiskFull, systemCodeOf } from './disk.js';
+import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
 
 /*
  * Opening a LevelDB writes: it makes a table of the write-ahead log, as large as
@@ -256,6 +256,10 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
     ...disk,
     writeFile: (path, content) =>
       ballast.lend(content.byteLength + SMALL_FILE_BYTES, () => disk.writeFile(path, content)),
+    async openFile(path, options) {
+      const file = await disk.openFile(path, options);
+      return file !== undefined && options?.isWriteAheadLog === true ? ballastedLog(file, ballast) : file;
+    },
     async createDatabase(path, options) {
       await ballast.leave(bytesToOpen(0));
       return new BallastedDatabase(await disk.createDatabase(path, options), ballast);
@@ -266,6 +270,20 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
         ballast.lend(bytesToOpen(logBytes), () => disk.openDatabase(path, options));
       return new BallastedDatabase(await (logBytes > LIMITS.smallLogBytes ? recovering.run(open) : open()), ballast);
     },
+  };
+}
+
+/** Before anybody relies on what was written to it, the ballast covers that. */
+function ballastedLog(file: DiskFile, ballast: BallastFile): DiskFile {
+  let bytes = 0;
+  return {
+    read: (length, position) => file.read(length, position),
+    write(content, position) {
+      file.write(content, position);
+      bytes = Math.max(bytes, position + content.byteLength);
+    },
+    sync: () => ballast.cover(bytes).then(() => file.sync()),
+    close: () => file.close(),
   };
 }
 

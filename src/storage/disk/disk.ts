@@ -13,7 +13,7 @@ export interface Disk {
   /** Makes a file, or overwrites it, and fsyncs the content. Its name is durable only after {@link syncDirectory}. */
   writeFile(path: string, content: Uint8Array): Promise<void>;
   /** Opens a file that is there, to be written in place; undefined where there is none. */
-  openFile(path: string): Promise<DiskFile | undefined>;
+  openFile(path: string, options?: FileOptions): Promise<DiskFile | undefined>;
   /**
    * A file takes the place of one that bears the name already. Durable only after {@link syncDirectory} of the parent.
    */
@@ -31,6 +31,11 @@ export interface Disk {
   openDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase>;
   /** Whether a database holds nothing, as far as its files tell without opening it; also where there is none. */
   databaseIsEmpty(path: string): Promise<boolean>;
+}
+
+export interface FileOptions {
+  /** After a crash, a start needs space to write once more what is in it. */
+  readonly isWriteAheadLog?: boolean;
 }
 
 /** A file that is overwritten in place. */

@@ -2,41 +2,21 @@ import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
 import type { NewGroup } from '../../group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
-import { groupIdsAmong, type NodeIdentity } from '../directory/index.js';
+import type { NodeIdentity } from '../directory/index.js';
 import { isRemoved, TwoSlotFile } from '../disk/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
+import { hardStatePath, isUnfinished, markerPath, segmentsPath, unfinishedPathOf } from './group-paths.js';
 import { GroupStore } from './group-store.js';
 import { HardStateFile, olderCopyOf } from './hard-state-file.js';
+import type { JournaledRecords } from './journal-file.js';
 import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
 import { recoverSwap } from './segment-swap.js';
 import { SegmentedLog } from './segmented-log.js';
 import type { Tombstones } from './tombstones.js';
 
-/*
- * What a node keeps of one group, in `groups/<id>/`:
- *
- *     hard-state   term and vote
- *     marker       what the log is known to hold
- *     segments/    the log
- */
-
-const UNFINISHED_SUFFIX = '.new';
-
 export interface GroupSettings extends DatabaseSettings {
   readonly tombstones: Tombstones;
-}
-
-/** Where a group is made. */
-export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
-
-export const hardStatePath = (directory: string): string => join(directory, 'hard-state');
-export const markerPath = (directory: string): string => join(directory, 'marker');
-export const segmentsPath = (directory: string): string => join(directory, 'segments');
-
-/** A group that was being made when the node ended: never used, and deleted at start. */
-export function isUnfinished(name: string): boolean {
-  return name.endsWith(UNFINISHED_SUFFIX);
 }
 
 /** Builds a group under another name and renames it: it is there whole, or not at all. `boot`: this start's number. */
@@ -70,25 +50,26 @@ export async function createGroupFiles(
   await disk.syncDirectory(dirname(directory));
 }
 
-/** The groups in a node's directory, ascending. What a crash left of unfinished or removed ones is deleted. */
-export async function findGroups({ disk, tombstones }: GroupSettings, groupsPath: string): Promise<GroupId[]> {
+/** The names in the folder of a node's groups. What a crash left of unfinished or removed ones is deleted. */
+export async function tidyGroupsFolder({ disk, tombstones }: GroupSettings, groupsPath: string): Promise<string[]> {
   const names = await disk.list(groupsPath);
   for (const name of names) {
     if (isUnfinished(name) || isRemoved(name)) await disk.remove(join(groupsPath, name));
   }
   await tombstones.load(names);
-  return groupIdsAmong(names);
+  return names;
 }
 
 /**
  * Opens and verifies one group. Throws DATA_LOSS where it is not what this node has acknowledged. Told of this start,
- * and the last one that is known to have opened every group.
+ * and the last one that is known to have opened every group. What it lacks of `journaled` is appended.
  */
 export async function openGroup(
   directory: string,
   group: GroupId,
   { bootCounter, stampedBoot }: Pick<NodeIdentity, 'bootCounter' | 'stampedBoot'>,
   settings: GroupSettings,
+  journaled: JournaledRecords = new Map(),
 ): Promise<GroupStore> {
   const { disk } = settings;
   const segments = segmentsPath(directory);
@@ -100,7 +81,7 @@ export async function openGroup(
     opened.push(marker);
     await recoverRebuild(segments, disk);
     await recoverSwap(segments, group, marker.current.beginIndex, disk);
-    const found = await recoverLog(segments, group, marker.current, settings);
+    const found = await recoverLog(segments, group, { marker: marker.current, journaled }, settings);
     const log = new SegmentedLog(segments, group, found, settings);
     opened.push(log);
     const { segments: _, lastSequence, ...recovered } = found;

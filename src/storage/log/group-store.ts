@@ -1,14 +1,6 @@
-import {
-  assert,
-  type Counter,
-  FlotillaError,
-  LIMITS,
-  type LogIndex,
-  logIndex,
-  type TimeBound,
-} from '../../base/index.js';
+import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { Clock, RecoveredGroup, Timer } from '../../group/index.js';
+import type { RecoveredGroup } from '../../group/index.js';
 import {
   type GlobSearch,
   type Lineage,
@@ -25,6 +17,7 @@ import type { DatabaseSettings } from '../segment/index.js';
 import { IndexSearch } from './glob-search.js';
 import type { HardStateFile } from './hard-state-file.js';
 import type { Marker } from './log-recovery.js';
+import { MarkerFile } from './marker-file.js';
 import type { SegmentedLog } from './segmented-log.js';
 import type { Tombstone } from './tombstones.js';
 import type { GroupWrite } from './write-queue.js';
@@ -36,28 +29,22 @@ import type { GroupWrite } from './write-queue.js';
 export class GroupStore implements StreamLog {
   readonly recovered: RecoveredGroup;
   private readonly hardState: HardStateFile;
-  private readonly marker: TwoSlotFile<Marker>;
+  private readonly marker: MarkerFile<Marker>;
   readonly log: SegmentedLog;
-  private readonly clock: Clock;
-  private readonly onFailure: (error: unknown) => void;
   private committed: LogIndex;
   /** The log begins after this record. */
   private begin: LogIndex;
-  /** Set while notes of the marker wait for their fsync. */
-  private markerTimer: Timer | undefined;
-  private markerSync: Promise<void> = Promise.resolve();
-  private isClosing = false;
+  /** The log ends with records that only the journal has on disk, and the marker does not know of them. */
+  private isHolding = false;
 
   constructor(
     files: { recovered: RecoveredGroup; hardState: HardStateFile; marker: TwoSlotFile<Marker>; log: SegmentedLog },
-    { clock, onFailure }: Pick<DatabaseSettings, 'clock' | 'onFailure'>,
+    settings: Pick<DatabaseSettings, 'clock' | 'onFailure'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
-    this.marker = files.marker;
+    this.marker = new MarkerFile(files.marker, settings);
     this.log = files.log;
-    this.clock = clock;
-    this.onFailure = onFailure;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
   }
@@ -81,9 +68,7 @@ export class GroupStore implements StreamLog {
    *    damage, while a term or a vote ahead of the log is harmless;
    * 3. checkpoints, of what was committed before this write;
    * 4. the log: a snapshot in place of it (see segment-swap.ts), then records;
-   * 5. the marker, noted before the callers hear of it: an fsync of its own for
-   *    each write would double their number, and the disk is what producers
-   *    wait for. It has one soon after, for all notes since the last;
+   * 5. the marker, noted before the callers hear of it;
    * 6. the log's begin, in the marker before the segments below it go.
    */
   async write({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): Promise<void> {
@@ -94,19 +79,47 @@ export class GroupStore implements StreamLog {
     if (hardState !== undefined) await this.hardState.write(hardState);
     for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
     if (snapshot !== undefined) await this.replaceLog(snapshot);
-    if (truncated !== undefined || records.length > 0) await this.writeLog(truncated, records);
+    if (truncated !== undefined || records.length > 0 || this.isHolding) await this.writeLog(truncated, records);
     if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
   }
 
+  /** Whether the write appends records, and does nothing else. */
+  onlyAppends({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): boolean {
+    const isPromised = hardState === undefined || this.hardState.holds(hardState);
+    const removes = snapshot !== undefined || truncateAfter !== undefined || cutThrough !== undefined;
+    return records.length > 0 && isPromised && !removes && checkpoints.length === 0;
+  }
+
+  /** Asserts that these records may be appended. */
+  requireNext(records: readonly LogRecord[]): void {
+    this.requireTermKnown(records);
+    this.log.requireFollowing(this.log.tail, records);
+  }
+
+  /** Appends records that are durable in the journal. They reach the segment with the next write, or {@link flush}. */
+  hold(records: readonly LogRecord[]): void {
+    this.log.hold(records);
+    this.isHolding = true;
+  }
+
+  /** Resolves when the log needs the journal no more. */
+  async flush(): Promise<void> {
+    if (this.isHolding) await this.writeLog(undefined, []);
+  }
+
   private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
+    this.requireTermKnown(records);
+    await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
+    this.isHolding = false;
+    this.marker.note(this.markerAt(this.log.tail));
+  }
+
+  private requireTermKnown(records: readonly LogRecord[]): void {
     const last = records.at(-1);
     assert(
       last === undefined || last.term <= this.hardState.current.term,
       `record ${last?.index} has a later term than the hard state`,
     );
-    await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
-    this.marker.note(this.markerAt(this.log.tail));
-    this.planMarkerSync();
   }
 
   private async replaceLog(checkpoint: Checkpoint): Promise<void> {
@@ -126,7 +139,6 @@ export class GroupStore implements StreamLog {
       );
     }
     const staged = await this.log.stage(checkpoint);
-    await this.markerSync;
     await this.marker.writeBoth({ ...this.markerAt(before), commitIndex: before.index, beginIndex: before.index });
     await this.log.swap(staged);
     // Not before: what the old log holds behind what was committed in it may be another history, and readers would be
@@ -138,7 +150,6 @@ export class GroupStore implements StreamLog {
   private async cut(through: LogIndex): Promise<void> {
     assert(through <= this.committed, `record ${through} is not known to be committed and can't be given up`);
     this.begin = through;
-    await this.markerSync;
     await this.marker.writeBoth(this.markerAt(this.log.tail));
     await this.log.cut(through);
   }
@@ -207,13 +218,10 @@ export class GroupStore implements StreamLog {
 
   /** `intact`: no write has failed, so what is noted last is true. */
   async close(intact: boolean): Promise<void> {
-    this.isClosing = true;
-    this.markerTimer?.cancel();
-    await this.markerSync;
     try {
-      if (intact) await this.marker.writeOlder(this.markerAt(this.log.tail));
+      await this.marker.close(intact && !this.isHolding ? this.markerAt(this.log.tail) : undefined);
     } finally {
-      await Promise.all([this.hardState.close(), this.marker.close(), this.log.close()]);
+      await Promise.all([this.hardState.close(), this.log.close()]);
     }
   }
 
@@ -223,32 +231,12 @@ export class GroupStore implements StreamLog {
       `record ${truncateAfter + 1} is committed (up to ${this.committed}) and was to be truncated`,
     );
     const tail = await this.log.tailAt(truncateAfter);
-    await this.markerSync;
-    // Both slots: with only one, damage to it would make the truncated log look too short.
     await this.marker.writeBoth(this.markerAt(tail));
     return tail;
   }
 
-  private planMarkerSync(): void {
-    if (this.isClosing) return;
-    this.markerTimer ??= this.clock.after(LIMITS.markerSyncMs, () => {
-      this.markerTimer = undefined;
-      this.markerSync = this.syncMarker();
-    });
-  }
-
-  /** Never rejects: a failed fsync stops the node. */
-  private async syncMarker(): Promise<void> {
-    try {
-      await this.marker.sync();
-    } catch (error) {
-      this.onFailure(error);
-      return;
-    }
-    if (!this.marker.isSynced) this.planMarkerSync();
-  }
-
   private markerAt(place: LogPlace): Marker {
+    assert(!this.isHolding, 'the marker says nothing of records that are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
     return { ...placeOf(place), commitIndex, beginIndex: this.begin, lastSequence: this.log.lastSequence };
   }

@@ -55,10 +55,14 @@ export class HardStateFile {
     if (boot > this.lastBoot) await this.slots.writeBoth({ ...this.current, boot });
   }
 
+  holds({ term: ofState, vote }: HardState): boolean {
+    return ofState === this.slots.current.term && vote === this.slots.current.vote;
+  }
+
   /** Resolves when both copies are durable. */
   async write(state: HardState): Promise<void> {
+    if (this.holds(state)) return;
     const { term: termNow, vote } = this.current;
-    if (state.term === termNow && state.vote === vote) return;
     assert(state.term >= termNow, `the term went back from ${termNow} to ${state.term}`);
     assert(
       state.term > termNow || vote === undefined,

@@ -1,18 +1,11 @@
-export {
-  createGroupFiles,
-  findGroups,
-  type GroupSettings,
-  hardStatePath,
-  isUnfinished,
-  markerPath,
-  openGroup,
-  segmentsPath,
-  unfinishedPathOf,
-} from './group-files.js';
+export { createGroupFiles, type GroupSettings, openGroup, tidyGroupsFolder } from './group-files.js';
+export { hardStatePath, isUnfinished, markerPath, segmentsPath, unfinishedPathOf } from './group-paths.js';
 export type { GroupStore } from './group-store.js';
 export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-file.js';
+export { journaledIn } from './journal.js';
+export { type JournaledRecords, journaledAfter, journalPathOf, journalRecordsPath } from './journal-file.js';
 export type { Marker } from './log-recovery.js';
 export { Scrubber } from './scrubber.js';
 export { beginOf, stagedPath } from './segment-swap.js';
 export { Tombstones } from './tombstones.js';
-export { bytesOf, mergeByGroup, WriteQueue } from './write-queue.js';
+export { notStored, Writer } from './writer.js';

@@ -16,13 +16,15 @@ import {
   segmentName,
   segmentSequenceOf,
 } from '../segment/index.js';
+import { type JournaledRecords, journaledAfter } from './journal-file.js';
 
 /**
  * A record that the log is known to hold, noted outside of the log: LevelDB may open
  * cleanly with fewer records than were acknowledged, and only this tells. It is
  * never ahead of the log. It is handed to the operating system with every write,
  * so it is exact however the process ends; a power cut may take it back by what
- * was written since its last fsync.
+ * was written since its last fsync. Records that are only in the node's journal
+ * are watched over by the marker of that.
  */
 export interface Marker extends LogPlace {
   /** Known to be committed; not above `index`. */
@@ -40,6 +42,12 @@ export interface RecoveredLog extends Omit<RecoveredGroup, 'hardState' | 'commit
   readonly lastSequence: number;
 }
 
+/** What is kept outside of a group's segments, and tells of their end. */
+export interface KnownEnd {
+  readonly marker: Marker;
+  readonly journaled: JournaledRecords;
+}
+
 interface FoundSegment {
   readonly directory: string;
   readonly header: SegmentHeader;
@@ -54,10 +62,11 @@ interface FoundSegment {
 export async function recoverLog(
   segmentsPath: string,
   group: GroupId,
-  marker: Marker,
+  known: KnownEnd,
   settings: DatabaseSettings,
 ): Promise<RecoveredLog> {
   const { disk } = settings;
+  const { marker } = known;
   const found = await findSegments(disk, segmentsPath, group, marker.beginIndex);
   const oldest = present(found.segments[0], 'there is at least one segment');
   // Nothing is open yet.
@@ -77,7 +86,7 @@ export async function recoverLog(
   try {
     for (const each of found.segments) {
       requireContinuation(tail, each, oldest.header);
-      const { segment, summary } = await openSegment(each, each === found.segments.at(-1), marker, settings);
+      const { segment, summary } = await openSegment(each, each === found.segments.at(-1), known, settings);
       segments.push(segment);
       termStarts.push(...summary.termStarts);
       memberships.push(...summary.memberships);
@@ -160,7 +169,7 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
 async function openSegment(
   { directory, header }: FoundSegment,
   isYoungest: boolean,
-  marker: Marker,
+  { marker, journaled }: KnownEnd,
   settings: DatabaseSettings,
 ): Promise<{ segment: Segment; summary: ContentsSummary }> {
   const footer = await unlessDamaged(readFooter(settings.disk, directory));
@@ -181,6 +190,8 @@ async function openSegment(
       if (marker.index > header.before.index && !isSamePlace(marker, atMarker))
         throw lost(header.group, directory, tail, marker, 'the marker');
       await removeFooter(settings.disk, directory);
+      const lacking = journaledAfter(tail, header.group, journaled);
+      if (lacking.length > 0) await segment.write(tail, lacking);
     } else {
       await segment.seal();
       await segment.settle();

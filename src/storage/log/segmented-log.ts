@@ -106,6 +106,23 @@ export class SegmentedLog {
     await this.writeTo(this.segments.youngest, this.tail, records);
   }
 
+  /** See `Segment.hold`. */
+  hold(records: readonly LogRecord[]): void {
+    this.segments.youngest.hold(records);
+    this.noteMemberships(records);
+  }
+
+  requireFollowing(after: LogTail, records: readonly LogRecord[]): void {
+    let tail = after;
+    for (const record of records) {
+      assert(
+        follows(tail, record),
+        `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`,
+      );
+      tail = tailAfter(record);
+    }
+  }
+
   /**
    * Removes every record above `after`, then appends. Newest first: whole
    * segments, then the footer of the one that becomes the youngest, then the
@@ -326,15 +343,12 @@ export class SegmentedLog {
   }
 
   private async writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
-    let tail = after;
-    for (const record of records) {
-      assert(
-        follows(tail, record),
-        `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`,
-      );
-      tail = tailAfter(record);
-    }
+    this.requireFollowing(after, records);
     await segment.write(after, records);
+    this.noteMemberships(records);
+  }
+
+  private noteMemberships(records: readonly LogRecord[]): void {
     for (const { kind, index, payload } of records) {
       if (kind === 'configuration') this.memberships.append({ index, membership: decodeMembership(payload) });
     }

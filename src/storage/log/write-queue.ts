@@ -34,7 +34,7 @@ export class WriteQueue extends BoundedQueue<WaitingWrite> {
   }
 }
 
-export function bytesOf(requests: readonly PersistRequest[]): number {
+export function bytesOf(requests: readonly Pick<PersistRequest, 'records'>[]): number {
   return requests.reduce(
     (sum, { records }) => records.reduce((bytes, record) => bytes + record.bytes.byteLength, sum),
     0,

@@ -1,4 +1,5 @@
-export { nothingBehind, type PreparedSegment, prepareSegment, Segment, SegmentDamage } from './segment.js';
+export { type PreparedSegment, prepareSegment } from './prepared-segment.js';
+export { nothingBehind, Segment, SegmentDamage } from './segment.js';
 export { type ContentsSummary, SegmentContents } from './segment-contents.js';
 export {
   type DatabaseSettings,

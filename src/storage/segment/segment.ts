@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import {
   advanced,
   assert,
@@ -12,8 +11,9 @@ import {
   type TimeBound,
 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
-import { removeDirectories } from '../disk/index.js';
+import { type DatabaseEntry, removeDirectories } from '../disk/index.js';
 import { type Indexable, type Pace, SegmentNamespaces } from '../namespace-index/index.js';
+import type { PreparedSegment } from './prepared-segment.js';
 import { type ContentsSummary, type Landmark, SegmentContents } from './segment-contents.js';
 import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
 import {
@@ -21,32 +21,9 @@ import {
   readFooter,
   removeFooter,
   type SegmentHeader,
-  segmentName,
   writeFooter,
   writeHeader,
 } from './segment-files.js';
-
-/** A segment that was made ahead of time: an open LevelDB without a header, which does not count yet. */
-export interface PreparedSegment {
-  readonly sequence: number;
-  readonly directory: string;
-  readonly database: SegmentDatabase;
-  readonly settings: DatabaseSettings;
-}
-
-export async function prepareSegment(
-  segmentsPath: string,
-  sequence: number,
-  settings: DatabaseSettings,
-): Promise<PreparedSegment> {
-  const { disk } = settings;
-  const directory = join(segmentsPath, segmentName(sequence));
-  await disk.makeDirectory(directory);
-  const database = await SegmentDatabase.create(databasePath(directory), settings);
-  await disk.syncDirectory(directory);
-  await disk.syncDirectory(segmentsPath);
-  return { sequence, directory, database, settings };
-}
 
 /** Something in a segment is not what was written there, or can't be read. */
 export class SegmentDamage extends FlotillaError {
@@ -81,6 +58,8 @@ export class Segment implements Indexable {
   private readonly database: SegmentDatabase;
   private readonly disk: DatabaseSettings['disk'];
   private contents: SegmentContents | Sealed;
+  /** The last records, where the database does not have them yet. */
+  private held: DatabaseEntry[] = [];
 
   private constructor(
     directory: string,
@@ -160,9 +139,19 @@ export class Segment implements Indexable {
     const contents = this.open();
     const last = contents.tail.index;
     const overwritten = after.index + records.length;
-    await this.database.use((database) => database.write(records, overwritten + 1, last));
+    assert(this.held.length === 0 || after.index === last, 'what is held is written before anything is removed');
+    await this.database.use((database) => database.write([...this.held, ...records], overwritten + 1, last));
+    this.held = [];
     if (after.index < last) contents.truncate(after);
     for (const record of records) contents.add(record);
+  }
+
+  /** Appends records that are durable elsewhere. They stay in memory until the next write. */
+  hold(records: readonly LogRecord[]): void {
+    for (const record of records) {
+      this.open().add(record);
+      this.held.push({ index: record.index, bytes: record.bytes });
+    }
   }
 
   /**
@@ -276,6 +265,7 @@ export class Segment implements Indexable {
   /** Writes the footer and stops taking records. */
   async seal(): Promise<void> {
     const contents = this.open();
+    if (this.held.length > 0) await this.write(contents.tail, []);
     await writeFooter(this.disk, this.directory, contents);
     this.contents = sealedOf(contents);
     this.database.unpin();
@@ -329,9 +319,11 @@ export class Segment implements Indexable {
   }
 
   private async fetch(from: LogIndex, to: LogIndex, maxBytes: number): Promise<Uint8Array[]> {
+    const firstHeld = this.held[0]?.index ?? Number.POSITIVE_INFINITY;
+    if (from >= firstHeld) return this.held.slice(from - firstHeld, to - firstHeld + 1).map(({ bytes }) => bytes);
     const readTo = (last: LogIndex): Promise<Uint8Array[]> =>
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
-    const values = await readTo(to).catch((error: unknown) => {
+    const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {
       // LevelDB reads ahead: what is damaged may stand behind a record that is sound.
       if (from === to || !(error instanceof SegmentDamage)) throw error;
       return readTo(from);

@@ -7,7 +7,7 @@ import { MACHINES } from '../../../src/cluster/index.js';
 import { systemClock } from '../../../src/group/system-clock.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { Pace } from '../../../src/storage/namespace-index/index.js';
-import { prepareSegment, Segment } from '../../../src/storage/segment/segment.js';
+import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';
 import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
 import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.js';
 import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';

@@ -1,0 +1,185 @@
+import { FlotillaError, type GroupId, LIMITS, present } from '../../base/index.js';
+import type { Timer } from '../../group/index.js';
+import { groupIdsAmong } from '../directory/index.js';
+import type { Disk } from '../disk/index.js';
+import type { DatabaseSettings } from '../segment/index.js';
+import type { GroupStore } from './group-store.js';
+import { JOURNAL_NAME, type JournaledRecords, JournalFile, journalPathOf, readJournal } from './journal-file.js';
+import { bytesOf, type GroupWrite } from './write-queue.js';
+
+/** So many groups share an fsync, or none do. A node that has never had so many has no journal. */
+const SHARING_GROUPS = 3;
+
+/** What a record takes in memory beside its bytes while it waits for its segment. */
+const HELD_RECORD_BYTES = 300;
+
+const NO_RECORD = new Uint8Array(0);
+
+export interface JournalOptions extends Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'> {
+  readonly groupsPath: string;
+  /** Whether the disk has space for writing something twice. */
+  readonly isDiskOk: () => boolean;
+  /** It has begun to drain by itself: {@link Journal.write} is to be called, also with nothing to write. */
+  readonly onDraining: () => void;
+}
+
+/** What one write does to one group, and where. */
+export interface StoreWrite {
+  readonly group: GroupId;
+  readonly store: GroupStore;
+  readonly write: GroupWrite;
+}
+
+/**
+ * Lets groups share an fsync (docs/adr/0022-a-journal-shares-the-fsync.md). Where several have a little to append, it
+ * goes into one file; the segments hold it in memory, and write it later with all that has come meanwhile.
+ *
+ * Every record that counts in the journal is in its group's log, or continues it. So a start has only to append what
+ * the segments lack; and before a group loses records, the journal is told that its entries count no more.
+ */
+export class Journal {
+  private readonly options: JournalOptions;
+  private readonly path: string;
+  /** Those on the disk, and those that are being made. */
+  private readonly groups = new Set<GroupId>();
+  private file: Promise<JournalFile> | undefined;
+  /** The groups that have records in it. */
+  private readonly mentioned = new Map<GroupId, GroupStore>();
+  /** What these take in memory at most. */
+  private heldBytes = 0;
+  /** While it drains, it takes nothing, and these groups have yet to write what they hold. */
+  private unflushed: GroupId[] | undefined;
+  private timer: Timer | undefined;
+
+  constructor(options: JournalOptions) {
+    this.options = options;
+    this.path = journalPathOf(options.groupsPath);
+  }
+
+  /**
+   * Has `replay` append to the groups what their segments lack, and begins empty then. `names`: of the folder of the
+   * groups. Throws DATA_LOSS where the journal is missing or damaged.
+   */
+  async recover(names: readonly string[], replay: (journaled: JournaledRecords) => Promise<void>): Promise<void> {
+    for (const group of groupIdsAmong(names)) this.groups.add(group);
+    await replay(await journaledIn(this.options.disk, this.options.groupsPath, names));
+    if (!names.includes(JOURNAL_NAME)) return;
+    this.file = JournalFile.open(this.path, this.options);
+    await this.file;
+  }
+
+  /** Before a group is made. */
+  async admit(group: GroupId): Promise<void> {
+    this.groups.add(group);
+    if (this.groups.size < SHARING_GROUPS) return;
+    this.file ??= JournalFile.create(this.path, this.options);
+    await this.file;
+  }
+
+  /** Before a group is removed, between two writes. What it had in the journal leaves the disk soon after. */
+  async dismiss(group: GroupId): Promise<void> {
+    await this.forget([group]);
+    this.groups.delete(group);
+    this.drain();
+  }
+
+  get isDraining(): boolean {
+    return this.unflushed !== undefined;
+  }
+
+  /** The next writes bring all that it has into the segments, and empty it. */
+  drain(): void {
+    this.timer?.cancel();
+    this.timer = undefined;
+    if (this.heldBytes > 0) this.unflushed ??= [...this.mentioned.keys()];
+  }
+
+  /** Resolves when all is durable. One at a time. */
+  async write(writes: readonly StoreWrite[]): Promise<void> {
+    if (this.heldBytes > 0) {
+      if (this.heldBytes >= LIMITS.journalBytes || !this.options.isDiskOk()) this.drain();
+      await this.forget(writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group));
+    }
+    const shared = this.sharing(writes);
+    const own = writes.filter((each) => !shared.has(each)).map(({ store, write }) => store.write(write));
+    if (shared.size > 0) own.push(this.append([...shared]));
+    if (this.isDraining) own.push(...this.flushSome(writes));
+    await Promise.all(own);
+  }
+
+  /** Empties it where it has drained. Not in the path of a write: its callers have been answered. */
+  async emptyIfDrained(): Promise<void> {
+    if (this.unflushed?.length !== 0) return;
+    await (await this.opened()).empty();
+    this.mentioned.clear();
+    this.heldBytes = 0;
+    this.unflushed = undefined;
+  }
+
+  async close(): Promise<void> {
+    this.timer?.cancel();
+    // Where it could not be opened, its caller was told.
+    const file = await this.file?.catch(() => undefined);
+    await file?.close();
+  }
+
+  /** A large write has enough to fill an fsync of its own, and would be written twice. */
+  private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
+    if (writes.length < SHARING_GROUPS || this.isDraining || !this.options.isDiskOk()) return new Set();
+    const small = writes.filter(
+      ({ store, write }) => store.onlyAppends(write) && bytesOf([write]) <= LIMITS.journaledWriteBytes,
+    );
+    return new Set(small.length < SHARING_GROUPS ? [] : small);
+  }
+
+  private async append(writes: readonly StoreWrite[]): Promise<void> {
+    // Before anything is on the disk: what does not continue its log must not be found there.
+    for (const { store, write } of writes) store.requireNext(write.records);
+    const entries = writes.flatMap(({ group, write }) => write.records.map(({ bytes }) => ({ group, bytes })));
+    for (const { group, store } of writes) this.mentioned.set(group, store);
+    for (const { bytes } of entries) this.heldBytes += bytes.byteLength + HELD_RECORD_BYTES;
+    this.timer ??= this.options.clock.after(LIMITS.journalAgeMs, () => {
+      this.drain();
+      this.options.onDraining();
+    });
+    await (await this.opened()).append(entries);
+    for (const { store, write } of writes) store.hold(write.records);
+  }
+
+  /** A few beside each write, so that none waits for all. A group that is written to flushes by itself. */
+  private flushSome(writes: readonly StoreWrite[]): Promise<void>[] {
+    const written = new Set(writes.map(({ group }) => group));
+    const others = (this.unflushed ?? []).filter((group) => !written.has(group));
+    const flushed = others.splice(0, LIMITS.groupsFlushedAtOnce);
+    this.unflushed = others;
+    return flushed.flatMap((group) => this.mentioned.get(group)?.flush() ?? []);
+  }
+
+  /** The records of these groups go into their segments, and count no more here. */
+  private async forget(groups: readonly GroupId[]): Promise<void> {
+    const mentioned = groups.filter((group) => this.mentioned.has(group));
+    if (mentioned.length === 0) return;
+    await Promise.all(mentioned.map((group) => this.mentioned.get(group)?.flush()));
+    await (await this.opened()).append(mentioned.map((group) => ({ group, bytes: NO_RECORD })));
+    for (const group of mentioned) this.mentioned.delete(group);
+  }
+
+  private opened(): Promise<JournalFile> {
+    return present(this.file, 'a node with so many groups has a journal');
+  }
+}
+
+/**
+ * What the journal among the `names` in the folder of the groups holds; it changes nothing. Throws DATA_LOSS where it is
+ * missing or damaged.
+ */
+export async function journaledIn(disk: Disk, groupsPath: string, names: readonly string[]): Promise<JournaledRecords> {
+  const path = journalPathOf(groupsPath);
+  if (names.includes(JOURNAL_NAME)) return await readJournal(disk, path);
+  if (groupIdsAmong(names).length < SHARING_GROUPS) return new Map();
+  throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+}
+
+function removesRecords({ snapshot, truncateAfter }: GroupWrite): boolean {
+  return snapshot !== undefined || truncateAfter !== undefined;
+}

@@ -1,0 +1,115 @@
+import { assert, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
+import type { PersistRequest } from '../../group/index.js';
+import type { GroupStore } from './group-store.js';
+import { Journal, type JournalOptions } from './journal.js';
+import { bytesOf, mergeByGroup, type WaitingWrite, WriteQueue } from './write-queue.js';
+
+export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
+  /** The groups that are written to. One that is dismissed is taken out of it. */
+  readonly stores: Map<GroupId, GroupStore>;
+  readonly onWrite: () => void;
+}
+
+/** Carries out the writes of all groups of a node, one at a time; calls that wait go together into the next. */
+export class Writer {
+  readonly journal: Journal;
+  /** Bytes of records that were written so far. */
+  bytesWritten = 0;
+  private readonly options: WriterOptions;
+  private readonly queue = new WriteQueue();
+  private writing: Promise<void> | undefined;
+  /** Groups that go as soon as no write is under way. */
+  private readonly leaving = new Map<GroupId, () => void>();
+  private failure: FlotillaError | undefined;
+
+  constructor(options: WriterOptions) {
+    this.options = options;
+    this.journal = new Journal({ ...options, onDraining: () => this.begin() });
+  }
+
+  /** Nothing is being written, or waits for it. */
+  get isIdle(): boolean {
+    return this.writing === undefined && this.queue.length === 0;
+  }
+
+  persist(requests: readonly PersistRequest[]): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const isTaken = this.queue.push({ requests, bytes: bytesOf(requests), resolve, reject });
+      assert(isTaken, `more than ${LIMITS.pendingPersists} writes wait for the disk`);
+      this.begin();
+    });
+  }
+
+  /** Resolves when the group is written to no more. */
+  dismiss(group: GroupId): Promise<void> {
+    return new Promise((resolve) => {
+      this.leaving.set(group, resolve);
+      this.begin();
+    });
+  }
+
+  /** Resolves when all that was asked for is in the segments, or has failed. */
+  async finish(): Promise<void> {
+    await this.writing;
+    this.journal.drain();
+    this.begin();
+    await this.writing;
+  }
+
+  /** Nothing is written from now on. */
+  stop(failure: FlotillaError): void {
+    this.failure = failure;
+    for (const call of this.queue.drain()) call.reject(failure);
+  }
+
+  private get hasWork(): boolean {
+    return this.queue.length > 0 || this.leaving.size > 0 || (this.journal.isDraining && this.failure === undefined);
+  }
+
+  private begin(): void {
+    if (this.hasWork) this.writing ??= this.writeWaiting();
+  }
+
+  /** Never rejects: a failure goes to the waiting callers and to `onFailure`. */
+  private async writeWaiting(): Promise<void> {
+    while (this.hasWork) {
+      const calls = this.queue.takeGroup();
+      const leaving = [...this.leaving];
+      this.leaving.clear();
+      try {
+        await this.write(calls);
+        for (const [group] of leaving) if (this.failure === undefined) await this.journal.dismiss(group);
+      } catch (error) {
+        this.options.onFailure(error);
+      }
+      // Those that were answered hear nothing of it.
+      if (this.failure !== undefined) for (const call of calls) call.reject(this.failure);
+      for (const [group, left] of leaving) {
+        this.options.stores.delete(group);
+        left();
+      }
+    }
+    this.writing = undefined;
+  }
+
+  private async write(calls: readonly WaitingWrite[]): Promise<void> {
+    if (this.failure !== undefined) return;
+    this.options.onWrite();
+    const writes = [...mergeByGroup(calls.flatMap(({ requests }) => requests))].map(([group, write]) => {
+      const store = this.options.stores.get(group);
+      if (store === undefined) throw notStored(group);
+      return { group, store, write };
+    });
+    await this.journal.write(writes);
+    for (const { bytes } of calls) this.bytesWritten += bytes;
+    // A marker may have failed beside this write.
+    if (this.failure !== undefined) return;
+    for (const call of calls) call.resolve();
+    for (const { store } of writes) await store.log.rollIfFull();
+    if (this.journal.isDraining) await this.journal.emptyIfDrained();
+  }
+}
+
+export function notStored(group: GroupId): FlotillaError {
+  return new FlotillaError('NOT_FOUND', `group ${group} is not stored on this node`);
+}

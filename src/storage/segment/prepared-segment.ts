@@ -1,0 +1,25 @@
+import { join } from 'node:path';
+import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
+import { databasePath, segmentName } from './segment-files.js';
+
+/** A segment that was made ahead of time: an open LevelDB without a header, which does not count yet. */
+export interface PreparedSegment {
+  readonly sequence: number;
+  readonly directory: string;
+  readonly database: SegmentDatabase;
+  readonly settings: DatabaseSettings;
+}
+
+export async function prepareSegment(
+  segmentsPath: string,
+  sequence: number,
+  settings: DatabaseSettings,
+): Promise<PreparedSegment> {
+  const { disk } = settings;
+  const directory = join(segmentsPath, segmentName(sequence));
+  await disk.makeDirectory(directory);
+  const database = await SegmentDatabase.create(databasePath(directory), settings);
+  await disk.syncDirectory(directory);
+  await disk.syncDirectory(segmentsPath);
+  return { sequence, directory, database, settings };
+}

@@ -1,0 +1,236 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
+import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/disk-tree.js';
+import { checksums, RecordChain } from '../fixture.js';
+import { SimulatedNode } from './simulated-node.js';
+
+const RECORDS = '/groups/journal/records';
+const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? 8);
+
+interface Started {
+  readonly node: SimulatedNode;
+  readonly chains: readonly RecordChain[];
+  /** Each group appends one record, all in one write. */
+  appendToAll(bytes?: number): Promise<void>;
+  requireWhole(): Promise<void>;
+}
+
+async function started(groups: number, seed = 1): Promise<Started> {
+  const node = new SimulatedNode(seededRandom(seed));
+  const chains = Array.from({ length: groups }, () => new RecordChain());
+  await node.until(node.start(64 * 1024 * 1024));
+  for (const group of chains.keys()) await node.until(node.create(groupId(group)).then(() => node.write(group, [])));
+  await node.step(Number.POSITIVE_INFINITY);
+  return {
+    node,
+    chains,
+    appendToAll: (bytes = 100) =>
+      node.until(
+        node.storage.persist(
+          chains.map((chain, group) => ({ group: groupId(group), records: [chain.add({ bytes, fill: group })] })),
+        ),
+      ),
+    async requireWhole() {
+      for (const [group, { records }] of chains.entries())
+        assert.deepEqual(checksums(await node.until(node.readAll(group))), checksums(records), `group ${group}`);
+    },
+  };
+}
+
+test('a hundred groups that append a little share one fsync, and lose nothing in a power cut', async () => {
+  const { node, appendToAll, requireWhole } = await started(100);
+  await appendToAll();
+  const before = node.syncs;
+  for (let write = 0; write < 20; write++) await appendToAll();
+  // That of the marker comes every 50 ms.
+  assert.ok(node.syncs - before <= 22, `${node.syncs - before} fsyncs for 20 writes`);
+  await requireWhole();
+  node.crash(true);
+  await node.until(node.start());
+  await requireWhole();
+  assert.equal(node.disk.find(RECORDS), undefined);
+});
+
+test('two groups have no journal, and large writes and a disk that is short of space do not use it', async () => {
+  const two = await started(2);
+  await two.appendToAll();
+  assert.equal(two.node.disk.find('/groups/journal'), undefined);
+  const { node, appendToAll } = await started(3);
+  await appendToAll(LIMITS.journaledWriteBytes);
+  node.isDiskOk = false;
+  await appendToAll();
+  assert.equal(node.disk.find(RECORDS), undefined);
+});
+
+test('the journal is emptied when it is old, when it is full, and when the node stops', async () => {
+  const { node, appendToAll, requireWhole } = await started(20);
+  const journalBytes = (): number => {
+    const file = node.disk.find(RECORDS);
+    return file instanceof SimulatedFile ? file.content.byteLength : 0;
+  };
+  await appendToAll();
+  assert.ok(journalBytes() > 0);
+  await node.step(Number.POSITIVE_INFINITY);
+  assert.equal(journalBytes(), 0);
+
+  const sizes: number[] = [];
+  for (let write = 0; write < 60; write++) {
+    await appendToAll(15_000);
+    sizes.push(journalBytes());
+  }
+  assert.ok(Math.max(...sizes) < LIMITS.journalBytes + 20 * 16_000);
+  assert.ok(journalBytes() > 0 && journalBytes() < Math.max(...sizes), 'it was begun anew');
+
+  await node.until(node.storage.close());
+  assert.equal(journalBytes(), 0);
+  node.crash(true);
+  await node.until(node.start());
+  await requireWhole();
+});
+
+test('records that a group has lost do not come back from the journal, emptied or not', async () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const { node, chains, appendToAll, requireWhole } = await started(3, seed);
+    await appendToAll();
+    if (seed % 2 === 0) await node.step(Number.POSITIVE_INFINITY);
+    chains[0]?.truncate(0);
+    await node.until(node.write(0, [], 1, 0));
+    node.crash(true);
+    await node.until(node.start());
+    await requireWhole();
+  }
+});
+
+test('a start refuses a journal that has lost something, however that came about', async () => {
+  const flip = (path: string, ...positions: number[]) => {
+    return ({ disk }: SimulatedNode): void => {
+      const file = disk.find(path);
+      assert.ok(file instanceof SimulatedFile);
+      const content = Buffer.from(file.content);
+      for (const at of positions.map((each) => (each + content.length) % content.length))
+        content.writeUInt8(content.readUInt8(at) ^ 1, at);
+      file.damage(content);
+    };
+  };
+  const remove = (directory: string, name: string) => {
+    return ({ disk }: SimulatedNode): void => {
+      const found = disk.find(directory);
+      assert.ok(found instanceof SimulatedDirectory);
+      found.remove(name);
+    };
+  };
+  const damages = {
+    'its first byte': flip(RECORDS, 0),
+    'its last byte': flip(RECORDS, -1),
+    'both slots of its marker': flip('/groups/journal/marker', 2, 4098),
+    'its records': remove('/groups/journal', 'records'),
+    'its marker': remove('/groups/journal', 'marker'),
+    'its folder': remove('/groups', 'journal'),
+  };
+  for (const [what, damage] of Object.entries(damages)) {
+    const { node, appendToAll } = await started(3);
+    await appendToAll();
+    await appendToAll();
+    node.crash(false);
+    damage(node);
+    await assert.rejects(node.until(node.start()), { code: 'DATA_LOSS', message: /journal/ }, what);
+  }
+});
+
+/** A group that appends, loses its end, and is removed and made anew, and what a crash may leave of its log. */
+class BusyGroup {
+  private readonly node: SimulatedNode;
+  private readonly random: Random;
+  private readonly id: GroupId;
+  private chain = new RecordChain();
+  private term = 1;
+  /** The log before the change that is under way, and how much of it that leaves alone. */
+  private change: { readonly before: readonly string[]; readonly kept: number } | undefined;
+  private isComingOrGoing = true;
+
+  constructor(node: SimulatedNode, random: Random, id: GroupId) {
+    this.node = node;
+    this.random = random;
+    this.id = id;
+  }
+
+  /** Until the node fails; after a crash nothing is settled any more. */
+  async work(): Promise<void> {
+    const { node, random, id } = this;
+    for (;;) {
+      if (this.isComingOrGoing) {
+        if (node.storage.groups().includes(id)) await node.storage.removeGroup(id);
+        this.chain = new RecordChain();
+        await node.create(id);
+        this.isComingOrGoing = false;
+      }
+      const draw = random();
+      if (draw < 0.01) this.isComingOrGoing = true;
+      else if (draw < 0.05) assert.deepEqual(checksums(await node.readAll(id)), checksums(this.chain.records));
+      else if (draw < 0.12) await this.write(Math.floor(random() * 3), 1 + Math.floor(random() * 4));
+      else await this.write(1 + Math.floor(random() * 2), 0);
+    }
+  }
+
+  async requireWhatWasAcknowledged(): Promise<void> {
+    const { node, id, change } = this;
+    if (this.isComingOrGoing && !node.storage.groups().includes(id)) return;
+    const records = await node.readAll(id);
+    const [found, after] = [checksums(records), checksums(this.chain.records)];
+    const { before = after, kept = after.length } = change ?? {};
+    assert.ok(found.length >= kept, `group ${id} has ${found.length} records, and had acknowledged ${kept}`);
+    const isBeginOf = (log: readonly string[]): boolean => found.every((each, at) => each === log[at]);
+    assert.ok(isBeginOf(before) || isBeginOf(after), `group ${id} has records that it had lost for good`);
+    this.chain.records.splice(0, Number.POSITIVE_INFINITY, ...records);
+    this.change = undefined;
+  }
+
+  private async write(count: number, lost: number): Promise<void> {
+    const { chain, random } = this;
+    const kept = Math.max(0, chain.records.length - lost);
+    this.change = { before: checksums(chain.records), kept };
+    // A leader's records of an old term may replace others, too.
+    if (lost > 0 && random() < 0.5) this.term++;
+    chain.truncate(kept);
+    const bytes = random() < 0.01 ? LIMITS.journaledWriteBytes : 200;
+    const records = chain.addMany(count, { term: this.term, bytes, fill: Math.floor(random() * 256) });
+    await this.node.write(this.id, records, this.term, lost > 0 ? kept : undefined);
+    this.change = undefined;
+  }
+}
+
+test('whenever the power goes or an fsync fails, each log is what was acknowledged, or on its way from it', async () => {
+  let journaled = 0;
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const random = seededRandom(seed);
+    const node = new SimulatedNode(random);
+    const groups = Array.from({ length: 12 }, (_, id) => new BusyGroup(node, random, groupId(id)));
+    const failures: unknown[] = [];
+    await node.until(node.start(8192));
+    for (let crash = 0; crash < 6; crash++) {
+      for (const group of groups) group.work().catch((error: unknown) => failures.push(error));
+      await node.step(random() * 1200);
+      if (random() < 0.2) node.disk.troubles.syncFails = true;
+      await node.step(random() * 40);
+      const isBroken = failures.length > 0;
+      node.disk.troubles.syncFails = false;
+      node.crash(random() < 0.7 || isBroken);
+      if (node.disk.find(RECORDS) !== undefined) journaled++;
+      // Also while it starts.
+      node.start(8192).catch((error: unknown) => failures.push(error));
+      await node.step(random() * 400);
+      node.crash(true);
+      await node.until(node.start(8192));
+      for (const group of groups) await node.until(group.requireWhatWasAcknowledged());
+      const isOfFsync = (error: unknown): boolean =>
+        /EIO/.test(String(error)) && !(error instanceof FlotillaError && error.code === 'DATA_LOSS');
+      assert.deepEqual(
+        failures.splice(0).filter((error) => !isOfFsync(error)),
+        [],
+        `seed ${seed}`,
+      );
+    }
+  }
+  assert.ok(journaled > SEEDS, `${journaled} crashes met a journal`);
+});

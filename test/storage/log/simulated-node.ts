@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
+import { actorId, type GroupId, groupId, logIndex, type Random, term } from '../../../src/base/index.js';
+import { MACHINES } from '../../../src/cluster/index.js';
+import { SimulatedDisk } from '../../../src/sim/disk.js';
+import { SimulatedDirectory } from '../../../src/sim/disk-tree.js';
+import { EventQueue, HostClock } from '../../../src/sim/time.js';
+import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
+import type { LogRecord } from '../../../src/wire/index.js';
+import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
+
+/** A node's storage on a simulated disk, which time passes for only while a test waits. */
+export class SimulatedNode {
+  readonly disk: SimulatedDisk;
+  isDiskOk = true;
+  /** Of files, directories and databases. */
+  syncs = 0;
+  private readonly queue = new EventQueue();
+  private life = 0;
+  private running: LevelStorage | undefined;
+
+  constructor(random: Random) {
+    this.disk = new SimulatedDisk(this.queue, random);
+    this.disk.root.make('groups', new SimulatedDirectory());
+    this.disk.root.sync();
+    this.disk.troubles.syncDelayMs = () => {
+      this.syncs++;
+      return 0;
+    };
+  }
+
+  get storage(): LevelStorage {
+    return this.running ?? assert.fail('the node runs');
+  }
+
+  async start(segmentBytes = 1024 * 1024): Promise<void> {
+    const { queue, disk } = this;
+    const life = ++this.life;
+    const schedule = (delayMs: number, run: () => void): void =>
+      queue.after(delayMs, () => {
+        if (this.life === life) run();
+      });
+    disk.attach(schedule);
+    const identity = { actor: actorId(1), instance: '', secret: '', bootCounter: 1, boots: [], clusterId: CLUSTER };
+    this.running = await openStorage({
+      directory: { path: '/', groupsPath: '/groups', identity },
+      clock: new HostClock({ queue, schedule, rate: 1, offsetMs: () => 0 }),
+      machines: MACHINES,
+      disk,
+      segmentBytes,
+      indexing: false,
+      isDiskOk: () => this.isDiskOk,
+    });
+  }
+
+  crash(isPowerCut: boolean): void {
+    this.life++;
+    this.running = undefined;
+    this.disk.crash(isPowerCut);
+  }
+
+  async create(group: GroupId): Promise<void> {
+    const membership = membershipOf(1);
+    await this.storage.createGroup({ group, incarnation: INCARNATION, machine: 'stream', membership });
+  }
+
+  /** With the hard state that the records need. */
+  write(group: number, records: readonly LogRecord[], ofTerm = 1, truncateAfter?: number): Promise<void> {
+    const hardState = { term: term(ofTerm), vote: undefined };
+    const after = truncateAfter === undefined ? undefined : logIndex(truncateAfter);
+    return this.storage.persist([{ group: groupId(group), records, hardState, truncateAfter: after }]);
+  }
+
+  async readAll(group: number): Promise<LogRecord[]> {
+    const log = this.storage.group(groupId(group));
+    const records: LogRecord[] = [];
+    for (;;) {
+      const part = await log.read(logIndex(records.length + 1), logIndex(Number.MAX_SAFE_INTEGER), 700);
+      if (part.length === 0) return records;
+      records.push(...part);
+    }
+  }
+
+  /** So many things happen, or all that are to come. */
+  async step(count: number): Promise<void> {
+    await setImmediate();
+    for (let left = count; left > 0 && this.queue.nextMs < Number.POSITIVE_INFINITY; left--) {
+      this.queue.runNext();
+      await setImmediate();
+    }
+  }
+
+  /** Time passes until it is settled. */
+  async until<Result>(operation: Promise<Result>): Promise<Result> {
+    let isOver = false;
+    const end = (): void => {
+      isOver = true;
+    };
+    operation.then(end, end);
+    await setImmediate();
+    while (!isOver) {
+      assert.ok(this.queue.nextMs < Number.POSITIVE_INFINITY, 'it waits for something that is to come');
+      this.queue.runNext();
+      await setImmediate();
+    }
+    return await operation;
+  }
+}
