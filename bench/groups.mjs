@@ -1,9 +1,11 @@
 // Usage: npm run setup && node bench/groups.mjs [ROUNDS]
 // A consumer group beside a plain read of the same events, and beside a pull consumer of NATS JetStream with explicit
 // acknowledgements: three replicas on loopback, events of 128 bytes in 10,000 namespaces, one process that consumes.
-// Each round reads the same events plainly, with one member and with eight, then with JetStream's consumer; a row has
-// events a second and the processor time that nodes and client take for an event, and the last rows are the medians of
-// the ratios. At the end a tail, and eight members, follow a producer that appends as fast as it can.
+// Each round reads the same events plainly, then with one member and with eight, each beside as many that pull from one
+// consumer of JetStream. A group keeps the order of each namespace and JetStream keeps none, so one member also reads
+// without an order. A row has events a second and the processor time that nodes and client take for an event, and the
+// last rows are the medians of the ratios. At the end a tail, and eight members, follow a producer that appends as fast
+// as it can.
 // The machine's speed drifts: only the ratios last.
 //
 // JetStream takes part where `nats-server` is on the PATH (Debian's package has that name), and where its makers'
@@ -56,13 +58,13 @@ async function readPlainly(client) {
 }
 
 /** Every event is acknowledged, and the acknowledgement committed, when this resolves. */
-async function readAsGroup(client, name, members) {
+async function readAsGroup(client, name, members, order = 'namespace') {
   const stop = new AbortController();
   let seen = 0;
   const handler = ({ event }) => {
     if (event.data.length === 128 && ++seen === EVENTS) stop.abort();
   };
-  const group = client.group(name);
+  const group = client.group(name, { order });
   const options = { concurrency: CONCURRENCY, signal: stop.signal };
   await Promise.all(Array.from({ length: members }, () => group.run(handler, options)));
   const { acknowledged } = await group.info();
@@ -104,9 +106,9 @@ async function startFlotilla() {
     plain: () => measure('plain read', cluster.children, () => readPlainly(client)),
     tail: () => measure('tail', cluster.children, () => tailPlainly(client)),
     tailingGroup: (round) => measure('tail of 8 members', cluster.children, () => tailAsGroup(client, `t${round}`)),
-    group: (round, members) =>
-      measure(`group, ${members} ${members === 1 ? 'member' : 'members'}`, cluster.children, () =>
-        readAsGroup(client, `g${round}-${members}`, members),
+    group: (round, members, order = 'namespace') =>
+      measure(`group of ${members}, order ${order}`, cluster.children, () =>
+        readAsGroup(client, `g${round}-${members}-${order}`, members, order),
       ),
     async stop() {
       await client.close();
@@ -148,20 +150,26 @@ async function startNats({ connect, jetstream, jetstreamManager, AckPolicy }) {
     await Promise.all(
       Array.from({ length: BATCH_EVENTS }, (_, n) => js.publish(`orders.${(at + n) % NAMESPACES}`, payload)),
     );
-  const consume = async (name) => {
+  const consume = async (name, members) => {
     await manager.consumers.add('S', { durable_name: name, ack_policy: AckPolicy.Explicit, max_ack_pending: 65_536 });
     const consumer = await js.consumers.get('S', name);
+    const pulls = await Promise.all(
+      Array.from({ length: members }, () => consumer.consume({ max_messages: CONCURRENCY })),
+    );
     let seen = 0;
-    for await (const message of await consumer.consume({ max_messages: CONCURRENCY })) {
-      if (message.data.length === 128) seen++;
-      message.ack();
-      if (seen === EVENTS) break;
-    }
+    const work = async (messages) => {
+      for await (const message of messages) {
+        message.ack();
+        if (message.data.length === 128 && ++seen === EVENTS) for (const pull of pulls) pull.stop();
+      }
+    };
+    await Promise.all(pulls.map(work));
     while ((await consumer.info()).num_ack_pending > 0) await sleep(1);
     return seen;
   };
   return {
-    consume: (round) => measure('JetStream, pull, explicit ack', children, () => consume(`c${round}`)),
+    consume: (round, members) =>
+      measure(`JetStream, explicit ack, ${members} pulling`, children, () => consume(`c${round}-${members}`, members)),
     async stop() {
       await connection.close();
       for (const child of children) child.kill('SIGKILL');
@@ -190,18 +198,23 @@ try {
   running.push(flotilla);
   const peer = nats && (await startNats(nats));
   if (peer !== undefined) running.push(peer);
-  const ratios = { 'one member / plain read': [], 'eight members / plain read': [] };
-  if (peer !== undefined) Object.assign(ratios, { 'one member / JetStream': [], 'eight members / JetStream': [] });
+  const ratios = {};
+  const note = (name, ours, other) => {
+    if (other !== undefined) ratios[name] = [...(ratios[name] ?? []), ours / other];
+  };
   for (let round = 1; round <= WARM_UP_ROUNDS + rounds; round++) {
     const plain = await flotilla.plain();
     const one = await flotilla.group(round, 1);
-    const jetstream = await peer?.consume(round);
+    const jetstream = await peer?.consume(round, 1);
+    const unordered = await flotilla.group(round, 1, 'none');
     const eight = await flotilla.group(round, 8);
+    const jetstreamOfEight = await peer?.consume(round, 8);
     if (round <= WARM_UP_ROUNDS) continue;
-    ratios['one member / plain read'].push(one / plain);
-    ratios['eight members / plain read'].push(eight / plain);
-    ratios['one member / JetStream']?.push(one / jetstream);
-    ratios['eight members / JetStream']?.push(eight / jetstream);
+    note('one member / plain read', one, plain);
+    note('eight members / plain read', eight, plain);
+    note('one member / JetStream with one', one, jetstream);
+    note('one member without an order / JetStream with one', unordered, jetstream);
+    note('eight members / JetStream with eight', eight, jetstreamOfEight);
   }
   const tailing = [];
   for (let round = 1; round <= rounds; round++)

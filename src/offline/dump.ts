@@ -1,3 +1,4 @@
+import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
@@ -7,7 +8,7 @@ import { StreamMachine } from '../machine/stream/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { journalPathOf } from '../storage/log/index.js';
+import { JOURNAL_NAMES, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import {
   batchesOf,
@@ -100,17 +101,18 @@ async function withStoppedGroup<Result>(
   const found = await readIdentity(path).catch(() => undefined);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
-  const open = (): Promise<Result> =>
-    withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
-      const storage = await openFolder({ path: scratchPath, identity, disk: nodeDisk });
-      try {
-        return await action(storage.group(group));
-      } finally {
-        await storage.close();
-      }
-    });
-  const journal = journalPathOf(groupsPath);
-  return (await isThere(journal)) ? await withMirror(journal, journalPathOf(mirrorPath), open) : await open();
+  // First where it stands, so that damage is told with the path that people know.
+  await readJournal(nodeDisk, groupsPath);
+  return await withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
+    for (const name of JOURNAL_NAMES)
+      if (await isThere(join(groupsPath, name))) await copyFile(join(groupsPath, name), join(mirrorPath, name));
+    const storage = await openFolder({ path: scratchPath, identity, disk: nodeDisk });
+    try {
+      return await action(storage.group(group));
+    } finally {
+      await storage.close();
+    }
+  });
 }
 
 /** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */

@@ -21,7 +21,7 @@ import {
 } from '../storage/directory/index.js';
 import { unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { hardStateOf, journaledIn, type Marker } from '../storage/log/index.js';
+import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
 import { heldClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
@@ -88,7 +88,7 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
     const { streams } = await heldClusterState(held).catch(() => ({ streams: [] }));
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     // To tell of damage is left to verify.
-    const journaled = await unlessDamaged(journaledIn(nodeDisk, groupsPathOf(path), names));
+    const journaled = await unlessDamaged(readJournal(nodeDisk, groupsPathOf(path)));
     const groups: InspectedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath);

@@ -10,16 +10,9 @@ import {
   readKnownMembers,
   readPlan,
 } from '../storage/directory/index.js';
-import { isRemoved, readSlots } from '../storage/disk/index.js';
+import { isRemoved } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import {
-  isUnfinished,
-  type JournaledRecords,
-  journaledIn,
-  journalPathOf,
-  markerPath,
-  Tombstones,
-} from '../storage/log/index.js';
+import { isUnfinished, type JournaledRecords, journalPath, readJournal, Tombstones } from '../storage/log/index.js';
 import { viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
@@ -55,7 +48,7 @@ export async function verifyNode(
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))
         notes.push(`${join(groupsPathOf(path), name)} is left over; the next start removes it`);
-    const journaled = await verifyJournal(groupsPathOf(path), names, damages);
+    const journaled = await verifyJournal(groupsPathOf(path), damages);
     const groups: VerifiedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const view = await viewGroup(nodeDisk, join(groupsPathOf(path), String(group)), group, identity?.stampedBoot);
@@ -116,19 +109,12 @@ async function verifyNodeFiles(
 }
 
 /** Resolves with its records, where they can be relied on. */
-async function verifyJournal(groupsPath: string, names: string[], damages: Damage[]): Promise<JournaledRecords> {
-  const file = journalPathOf(groupsPath);
+async function verifyJournal(groupsPath: string, damages: Damage[]): Promise<JournaledRecords> {
   try {
-    const journaled = await journaledIn(nodeDisk, groupsPath, names);
-    for (const slot of (await readSlots(nodeDisk, markerPath(file)))?.damaged ?? [])
-      damages.push({
-        file: markerPath(file),
-        what: `slot ${slot} of two is damaged; the other one is sound`,
-        remedy: 'start',
-      });
-    return journaled;
+    return await readJournal(nodeDisk, groupsPath);
   } catch (error) {
-    damages.push({ file, what: messageOf(error), remedy: 'replace' });
+    const file = journalPath(groupsPath);
+    damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy: 'replace' });
     return new Map();
   }
 }

@@ -185,7 +185,6 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     }
     // No start before this one can have written to it.
     const { bootCounter } = this.directory.identity;
-    await this.writer.journal.admit(created.group);
     await createGroupFiles(path, created, bootCounter, this.settings);
     const store = await openGroup(path, created.group, { bootCounter }, this.settings);
     this.stores.set(created.group, store);
@@ -215,7 +214,6 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       const { log } = own.storeOf(group);
       own.group(group).noteCommitted(log.tail.index);
       await own.close();
-      await this.writer.journal.admit(group);
       await disk.rename(own.pathOf(group), path);
       await disk.syncDirectory(this.directory.groupsPath);
       await disk.remove(groupsPath);

@@ -54,6 +54,9 @@ export class BallastFile {
   private size: number;
   private wanted: number;
   private largestLog = 0;
+  /** What writing the journal's records once more takes, beside all else; and what was left free for it. */
+  private replayBytes = 0;
+  private freedForReplay = 0;
   private used = false;
   /** As of the last look. */
   private isScarce = false;
@@ -101,12 +104,30 @@ export class BallastFile {
   /** A write-ahead log is about to be this large. */
   async cover(logBytes: number): Promise<void> {
     this.largestLog = Math.max(this.largestLog, logBytes);
-    const needed = LIMITS.runningSpareBytes + bytesToOpen(logBytes);
+    const besideBytes = LIMITS.runningSpareBytes + this.replayBytes;
+    const needed = besideBytes + bytesToOpen(logBytes);
     if (needed <= this.size) return;
     // Half as much again: a log that grows steadily should not ask each time.
     const aheadBytes = Math.min(LIMITS.ballastAheadBytes, Math.max(LEAST_AHEAD_BYTES, logBytes / 2));
-    if (needed > this.wanted) this.wanted = LIMITS.runningSpareBytes + bytesToOpen(logBytes + aheadBytes);
+    if (needed > this.wanted) this.wanted = besideBytes + bytesToOpen(logBytes + aheadBytes);
     await this.refill();
+  }
+
+  /** The journal has so many bytes now. */
+  async coverJournal(bytes: number): Promise<void> {
+    this.replayBytes = bytesToOpen(bytes);
+    await this.cover(this.largestLog);
+  }
+
+  /** A start writes the records of a journal of this size once more: their space stays free until it is closed. */
+  async freeForReplay(bytes: number): Promise<void> {
+    this.freedForReplay = bytesToOpen(bytes);
+    await this.leave(LIMITS.runningSpareBytes + this.freedForReplay);
+  }
+
+  journalClosed(): void {
+    this.replayBytes = 0;
+    this.freedForReplay = 0;
   }
 
   /**
@@ -192,7 +213,7 @@ export class BallastFile {
 
   private async takeBack(upTo: number): Promise<number> {
     if (upTo <= this.size) return 0;
-    const spare = (await this.freeBytes()) - LIMITS.runningSpareBytes;
+    const spare = (await this.freeBytes()) - LIMITS.runningSpareBytes - this.freedForReplay;
     const taken = BLOCK_BYTES * Math.floor(Math.min(upTo - this.size, spare) / BLOCK_BYTES);
     if (taken <= 0) return 0;
     try {
@@ -258,7 +279,10 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
       ballast.lend(content.byteLength + SMALL_FILE_BYTES, () => disk.writeFile(path, content)),
     async openFile(path, options) {
       const file = await disk.openFile(path, options);
-      return file !== undefined && options?.isWriteAheadLog === true ? ballastedLog(file, ballast) : file;
+      if (file === undefined || options?.isJournal !== true) return file;
+      const bytes = (await sizeOf(path)) ?? 0;
+      if (bytes > 0) await ballast.freeForReplay(bytes);
+      return ballastedJournal(file, ballast);
     },
     async createDatabase(path, options) {
       await ballast.leave(bytesToOpen(0));
@@ -274,7 +298,7 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
 }
 
 /** Before anybody relies on what was written to it, the ballast covers that. */
-function ballastedLog(file: DiskFile, ballast: BallastFile): DiskFile {
+function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
   let bytes = 0;
   return {
     read: (length, position) => file.read(length, position),
@@ -282,8 +306,8 @@ function ballastedLog(file: DiskFile, ballast: BallastFile): DiskFile {
       file.write(content, position);
       bytes = Math.max(bytes, position + content.byteLength);
     },
-    sync: () => ballast.cover(bytes).then(() => file.sync()),
-    close: () => file.close(),
+    sync: () => ballast.coverJournal(bytes).then(() => file.sync()),
+    close: () => file.close().finally(() => ballast.journalClosed()),
   };
 }
 

@@ -35,7 +35,7 @@ export interface Disk {
 
 export interface FileOptions {
   /** After a crash, a start needs space to write once more what is in it. */
-  readonly isWriteAheadLog?: boolean;
+  readonly isJournal?: boolean;
 }
 
 /** A file that is overwritten in place. */

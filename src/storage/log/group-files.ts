@@ -5,7 +5,6 @@ import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
 import type { NodeIdentity } from '../directory/index.js';
 import { isRemoved, TwoSlotFile } from '../disk/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
-import { hardStatePath, isUnfinished, markerPath, segmentsPath, unfinishedPathOf } from './group-paths.js';
 import { GroupStore } from './group-store.js';
 import { HardStateFile, olderCopyOf } from './hard-state-file.js';
 import type { JournaledRecords } from './journal-file.js';
@@ -15,8 +14,30 @@ import { recoverSwap } from './segment-swap.js';
 import { SegmentedLog } from './segmented-log.js';
 import type { Tombstones } from './tombstones.js';
 
+/*
+ * What a node keeps of one group, in `groups/<id>/`:
+ *
+ *     hard-state   term and vote
+ *     marker       what the log is known to hold
+ *     segments/    the log
+ */
+
+const UNFINISHED_SUFFIX = '.new';
+
 export interface GroupSettings extends DatabaseSettings {
   readonly tombstones: Tombstones;
+}
+
+/** Where a group is made. */
+export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
+
+export const hardStatePath = (directory: string): string => join(directory, 'hard-state');
+export const markerPath = (directory: string): string => join(directory, 'marker');
+export const segmentsPath = (directory: string): string => join(directory, 'segments');
+
+/** A group that was being made when the node ended: never used, and deleted at start. */
+export function isUnfinished(name: string): boolean {
+  return name.endsWith(UNFINISHED_SUFFIX);
 }
 
 /** Builds a group under another name and renames it: it is there whole, or not at all. `boot`: this start's number. */

@@ -1,9 +1,17 @@
-export { createGroupFiles, type GroupSettings, openGroup, tidyGroupsFolder } from './group-files.js';
-export { hardStatePath, isUnfinished, markerPath, segmentsPath, unfinishedPathOf } from './group-paths.js';
+export {
+  createGroupFiles,
+  type GroupSettings,
+  hardStatePath,
+  isUnfinished,
+  markerPath,
+  openGroup,
+  segmentsPath,
+  tidyGroupsFolder,
+  unfinishedPathOf,
+} from './group-files.js';
 export type { GroupStore } from './group-store.js';
 export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-file.js';
-export { journaledIn } from './journal.js';
-export { type JournaledRecords, journaledAfter, journalPathOf, journalRecordsPath } from './journal-file.js';
+export { JOURNAL_NAMES, type JournaledRecords, journaledAfter, journalPath, readJournal } from './journal-file.js';
 export type { Marker } from './log-recovery.js';
 export { Scrubber } from './scrubber.js';
 export { beginOf, stagedPath } from './segment-swap.js';

@@ -1,17 +1,18 @@
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError, type GroupId, groupId, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
-import { markerPath, unfinishedPathOf } from './group-paths.js';
 import { MarkerFile } from './marker-file.js';
 
 /*
- * A node's journal, in `groups/journal/`:
+ * A node's journal is two files beside its groups, which are there only while it has records:
  *
- *     marker    how many bytes `records` is known to have
- *     records   one frame for each write; there is no such file while the journal is empty
+ *     journal          one frame for each write
+ *     journal.marker   how many bytes that is known to have
+ *
+ * Each tells of the loss of the other: the marker is there before the first frame, and says 0 before the frames go.
  *
  * A frame, little-endian:
  *
@@ -25,9 +26,12 @@ import { MarkerFile } from './marker-file.js';
 const FRAME_HEADER_BYTES = 8;
 const ENTRY_HEADER_BYTES = 12;
 
-export const JOURNAL_NAME = 'journal';
-export const journalPathOf = (groupsPath: string): string => join(groupsPath, JOURNAL_NAME);
-export const journalRecordsPath = (directory: string): string => join(directory, 'records');
+const RECORDS_NAME = 'journal';
+const MARKER_NAME = 'journal.marker';
+export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME];
+
+export const journalPath = (groupsPath: string): string => join(groupsPath, RECORDS_NAME);
+const journalMarkerPath = (groupsPath: string): string => join(groupsPath, MARKER_NAME);
 
 interface JournalMarker {
   readonly bytes: number;
@@ -42,44 +46,47 @@ export interface JournalEntry {
 /** The records of each group, ascending. There are gaps where some went straight into its segments. */
 export type JournaledRecords = ReadonlyMap<GroupId, readonly LogRecord[]>;
 
-type Settings = Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'>;
+export interface JournalFileOptions extends Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'> {
+  readonly groupsPath: string;
+}
 
 /** The files of a journal. One write at a time. */
 export class JournalFile {
-  private readonly directory: string;
-  private readonly disk: Disk;
+  private readonly options: JournalFileOptions;
   private readonly marker: MarkerFile<JournalMarker>;
-  private records: DiskFile | undefined;
+  private readonly records: DiskFile;
   private bytes = 0;
 
-  private constructor(directory: string, marker: TwoSlotFile<JournalMarker>, settings: Settings) {
-    this.directory = directory;
-    this.disk = settings.disk;
-    this.marker = new MarkerFile(marker, settings);
+  private constructor(options: JournalFileOptions, marker: TwoSlotFile<JournalMarker>, records: DiskFile) {
+    this.options = options;
+    this.marker = new MarkerFile(marker, options);
+    this.records = records;
   }
 
-  /** An empty one: it is there whole, or not at all. */
-  static async create(directory: string, settings: Settings): Promise<JournalFile> {
-    const { disk } = settings;
-    const unfinished = unfinishedPathOf(directory);
-    await disk.makeDirectory(unfinished);
-    await TwoSlotFile.create<JournalMarker>(disk, markerPath(unfinished), { bytes: 0 });
-    await disk.syncDirectory(unfinished);
-    await disk.rename(unfinished, directory);
-    await disk.syncDirectory(dirname(directory));
-    return await JournalFile.open(directory, settings);
+  static async create(options: JournalFileOptions): Promise<JournalFile> {
+    const { disk, groupsPath } = options;
+    await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(groupsPath), { bytes: 0 });
+    await disk.writeFile(journalPath(groupsPath), new Uint8Array(0));
+    await disk.syncDirectory(groupsPath);
+    return await JournalFile.open(options);
   }
 
-  /** All that it holds must be in the segments: it is emptied. */
-  static async open(directory: string, settings: Settings): Promise<JournalFile> {
-    const file = new JournalFile(directory, await TwoSlotFile.open(settings.disk, markerPath(directory)), settings);
-    await file.empty().catch((error: unknown) => file.close().then(() => Promise.reject(error)));
-    return file;
+  /** One that a crash has left is opened only to be removed. */
+  static async open(options: JournalFileOptions): Promise<JournalFile> {
+    const { disk, groupsPath } = options;
+    const marker = await TwoSlotFile.open<JournalMarker>(disk, journalMarkerPath(groupsPath));
+    try {
+      const records = await disk.openFile(journalPath(groupsPath), { isJournal: true });
+      if (records === undefined) throw new Error(`${journalPath(groupsPath)} went, and not by this node`);
+      return new JournalFile(options, marker, records);
+    } catch (error) {
+      await marker.close();
+      throw error;
+    }
   }
 
   /** Resolves when they are durable. */
   async append(entries: readonly JournalEntry[]): Promise<void> {
-    this.records ??= await this.createRecords();
     const frame = encodeFrame(entries);
     this.records.write(frame, this.bytes);
     await this.records.sync();
@@ -87,44 +94,38 @@ export class JournalFile {
     this.marker.note({ bytes: this.bytes });
   }
 
-  /** Durably: a group may lose records afterwards, and those of an old file must not come back then. */
-  async empty(): Promise<void> {
-    await this.marker.writeBoth({ bytes: 0 });
-    await this.closeRecords();
-    await this.disk.remove(journalRecordsPath(this.directory));
-    await this.disk.syncDirectory(this.directory);
-    this.bytes = 0;
+  /** All that it holds must be in the segments. */
+  async remove(): Promise<void> {
+    try {
+      await this.marker.writeBoth({ bytes: 0 });
+    } finally {
+      await this.close();
+    }
+    await removeJournalFiles(this.options.disk, this.options.groupsPath);
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.marker.close(), this.closeRecords()]);
-  }
-
-  private async createRecords(): Promise<DiskFile> {
-    const path = journalRecordsPath(this.directory);
-    await this.disk.writeFile(path, new Uint8Array(0));
-    await this.disk.syncDirectory(this.directory);
-    const file = await this.disk.openFile(path, { isWriteAheadLog: true });
-    if (file === undefined) throw new Error(`${path} went as soon as it was made, and not by this node`);
-    return file;
-  }
-
-  private async closeRecords(): Promise<void> {
-    const { records } = this;
-    this.records = undefined;
-    await records?.close();
+    await Promise.all([this.marker.close(), this.records.close()]);
   }
 }
 
+/** The records go durably: a group may lose some of them afterwards, and they must not come back then. */
+export async function removeJournalFiles(disk: Disk, groupsPath: string): Promise<void> {
+  await disk.remove(journalPath(groupsPath));
+  await disk.syncDirectory(groupsPath);
+  await disk.remove(journalMarkerPath(groupsPath));
+}
+
 /**
- * What a journal holds; it changes nothing. A frame that is not whole is where a crash came, unless the marker knows
- * better: then it throws DATA_LOSS.
+ * What a node's journal holds; it changes nothing. A frame that is not whole is where a crash came, unless the marker
+ * knows better: then it throws DATA_LOSS.
  */
-export async function readJournal(disk: Disk, directory: string): Promise<JournaledRecords> {
-  const marker = (await readSlots<JournalMarker>(disk, markerPath(directory)))?.newest;
-  if (marker === undefined) throw new FlotillaError('DATA_LOSS', `${markerPath(directory)} is missing or damaged`);
-  const path = journalRecordsPath(directory);
+export async function readJournal(disk: Disk, groupsPath: string): Promise<JournaledRecords> {
+  const [path, markerPath] = [journalPath(groupsPath), journalMarkerPath(groupsPath)];
   const content = (await disk.readFile(path)) ?? new Uint8Array(0);
+  const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
+  if (marker === undefined && content.byteLength > 0)
+    throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or damaged: the journal may have lost its end`);
   const found = new Map<GroupId, LogRecord[]>();
   let offset = 0;
   for (let frame = frameAt(content, 0); frame !== undefined; frame = frameAt(content, offset)) {
@@ -134,7 +135,7 @@ export async function readJournal(disk: Disk, directory: string): Promise<Journa
     }
     offset += FRAME_HEADER_BYTES + frame.byteLength;
   }
-  if (offset >= marker.bytes) return found;
+  if (marker === undefined || offset >= marker.bytes) return found;
   throw new FlotillaError(
     'DATA_LOSS',
     `${path} is missing or damaged from byte ${offset} on: its marker says that it held ${marker.bytes} bytes`,

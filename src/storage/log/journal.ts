@@ -1,13 +1,18 @@
-import { FlotillaError, type GroupId, LIMITS, present } from '../../base/index.js';
+import { type GroupId, LIMITS } from '../../base/index.js';
 import type { Timer } from '../../group/index.js';
-import { groupIdsAmong } from '../directory/index.js';
-import type { Disk } from '../disk/index.js';
-import type { DatabaseSettings } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
-import { JOURNAL_NAME, type JournaledRecords, JournalFile, journalPathOf, readJournal } from './journal-file.js';
+import {
+  JOURNAL_NAMES,
+  type JournalEntry,
+  type JournaledRecords,
+  JournalFile,
+  type JournalFileOptions,
+  readJournal,
+  removeJournalFiles,
+} from './journal-file.js';
 import { bytesOf, type GroupWrite } from './write-queue.js';
 
-/** So many groups share an fsync, or none do. A node that has never had so many has no journal. */
+/** So many groups share an fsync, or none do: for fewer, a journal is not worth its own. */
 const SHARING_GROUPS = 3;
 
 /** What a record takes in memory beside its bytes while it waits for its segment. */
@@ -15,8 +20,7 @@ const HELD_RECORD_BYTES = 300;
 
 const NO_RECORD = new Uint8Array(0);
 
-export interface JournalOptions extends Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'> {
-  readonly groupsPath: string;
+export interface JournalOptions extends JournalFileOptions {
   /** Whether the disk has space for writing something twice. */
   readonly isDiskOk: () => boolean;
   /** It has begun to drain by itself: {@link Journal.write} is to be called, also with nothing to write. */
@@ -39,10 +43,8 @@ export interface StoreWrite {
  */
 export class Journal {
   private readonly options: JournalOptions;
-  private readonly path: string;
-  /** Those on the disk, and those that are being made. */
-  private readonly groups = new Set<GroupId>();
-  private file: Promise<JournalFile> | undefined;
+  /** Undefined while it is empty. */
+  private file: JournalFile | undefined;
   /** The groups that have records in it. */
   private readonly mentioned = new Map<GroupId, GroupStore>();
   /** What these take in memory at most. */
@@ -53,33 +55,25 @@ export class Journal {
 
   constructor(options: JournalOptions) {
     this.options = options;
-    this.path = journalPathOf(options.groupsPath);
   }
 
   /**
    * Has `replay` append to the groups what their segments lack, and begins empty then. `names`: of the folder of the
-   * groups. Throws DATA_LOSS where the journal is missing or damaged.
+   * groups. Throws DATA_LOSS where the journal has lost something.
    */
   async recover(names: readonly string[], replay: (journaled: JournaledRecords) => Promise<void>): Promise<void> {
-    for (const group of groupIdsAmong(names)) this.groups.add(group);
-    await replay(await journaledIn(this.options.disk, this.options.groupsPath, names));
-    if (!names.includes(JOURNAL_NAME)) return;
-    this.file = JournalFile.open(this.path, this.options);
-    await this.file;
-  }
-
-  /** Before a group is made. */
-  async admit(group: GroupId): Promise<void> {
-    this.groups.add(group);
-    if (this.groups.size < SHARING_GROUPS) return;
-    this.file ??= JournalFile.create(this.path, this.options);
-    await this.file;
+    const { disk, groupsPath } = this.options;
+    if (!names.some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
+    const journaled = await readJournal(disk, groupsPath);
+    // Open, it has the disk space that the replay takes.
+    if (journaled.size > 0) this.file = await JournalFile.open(this.options);
+    await replay(journaled);
+    await (this.file === undefined ? removeJournalFiles(disk, groupsPath) : this.removeFile());
   }
 
   /** Before a group is removed, between two writes. What it had in the journal leaves the disk soon after. */
   async dismiss(group: GroupId): Promise<void> {
     await this.forget([group]);
-    this.groups.delete(group);
     this.drain();
   }
 
@@ -110,7 +104,7 @@ export class Journal {
   /** Empties it where it has drained. Not in the path of a write: its callers have been answered. */
   async emptyIfDrained(): Promise<void> {
     if (this.unflushed?.length !== 0) return;
-    await (await this.opened()).empty();
+    await this.removeFile();
     this.mentioned.clear();
     this.heldBytes = 0;
     this.unflushed = undefined;
@@ -118,9 +112,7 @@ export class Journal {
 
   async close(): Promise<void> {
     this.timer?.cancel();
-    // Where it could not be opened, its caller was told.
-    const file = await this.file?.catch(() => undefined);
-    await file?.close();
+    await this.file?.close();
   }
 
   /** A large write has enough to fill an fsync of its own, and would be written twice. */
@@ -142,7 +134,7 @@ export class Journal {
       this.drain();
       this.options.onDraining();
     });
-    await (await this.opened()).append(entries);
+    await this.appendEntries(entries);
     for (const { store, write } of writes) store.hold(write.records);
   }
 
@@ -160,24 +152,20 @@ export class Journal {
     const mentioned = groups.filter((group) => this.mentioned.has(group));
     if (mentioned.length === 0) return;
     await Promise.all(mentioned.map((group) => this.mentioned.get(group)?.flush()));
-    await (await this.opened()).append(mentioned.map((group) => ({ group, bytes: NO_RECORD })));
+    await this.appendEntries(mentioned.map((group) => ({ group, bytes: NO_RECORD })));
     for (const group of mentioned) this.mentioned.delete(group);
   }
 
-  private opened(): Promise<JournalFile> {
-    return present(this.file, 'a node with so many groups has a journal');
+  private async appendEntries(entries: readonly JournalEntry[]): Promise<void> {
+    this.file ??= await JournalFile.create(this.options);
+    await this.file.append(entries);
   }
-}
 
-/**
- * What the journal among the `names` in the folder of the groups holds; it changes nothing. Throws DATA_LOSS where it is
- * missing or damaged.
- */
-export async function journaledIn(disk: Disk, groupsPath: string, names: readonly string[]): Promise<JournaledRecords> {
-  const path = journalPathOf(groupsPath);
-  if (names.includes(JOURNAL_NAME)) return await readJournal(disk, path);
-  if (groupIdsAmong(names).length < SHARING_GROUPS) return new Map();
-  throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+  private async removeFile(): Promise<void> {
+    const { file } = this;
+    this.file = undefined;
+    await file?.remove();
+  }
 }
 
 function removesRecords({ snapshot, truncateAfter }: GroupWrite): boolean {

@@ -131,3 +131,21 @@ test('a full disk is known by its code, and by what LevelDB says', () => {
   assert.ok(isDiskFull(new Error('x', { cause: new Error('IO error: a/MANIFEST-000004: No space left on device') })));
   assert.ok(!isDiskFull(Object.assign(new Error('x'), { code: 'EIO' })));
 });
+
+test('a journal is covered beside the largest log, and its space stays free while a start replays it', async (t) => {
+  const place = await onDisk(t, 100 * MiB);
+  await place.ballast.cover(4 * MiB);
+  await place.ballast.coverJournal(8 * MiB);
+  assert.ok(place.size() >= bytesToOpen(4 * MiB) + bytesToOpen(8 * MiB));
+  place.disk.others = 100 * MiB - place.size();
+
+  const ballast = await place.find();
+  await ballast.freeForReplay(8 * MiB);
+  assert.equal(await ballast.lend(bytesToOpen(4 * MiB), opening(place, 4 * MiB)), 'open');
+  // As before each write to a database.
+  await ballast.cover(8 * MiB);
+  assert.ok(place.free() >= 8 * MiB, `${place.free()} bytes are free for the replay`);
+  ballast.journalClosed();
+  await ballast.refill();
+  assert.ok(place.free() < MiB, 'the ballast takes back what is left');
+});

@@ -5,7 +5,7 @@ import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/disk-tree.js
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
 
-const RECORDS = '/groups/journal/records';
+const RECORDS = '/groups/journal';
 const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? 8);
 
 interface Started {
@@ -52,10 +52,10 @@ test('a hundred groups that append a little share one fsync, and lose nothing in
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
-test('two groups have no journal, and large writes and a disk that is short of space do not use it', async () => {
+test('two groups, large writes and a disk that is short of space do without the journal', async () => {
   const two = await started(2);
   await two.appendToAll();
-  assert.equal(two.node.disk.find('/groups/journal'), undefined);
+  assert.equal(two.node.disk.find(RECORDS), undefined);
   const { node, appendToAll } = await started(3);
   await appendToAll(LIMITS.journaledWriteBytes);
   node.isDiskOk = false;
@@ -113,9 +113,9 @@ test('a start refuses a journal that has lost something, however that came about
       file.damage(content);
     };
   };
-  const remove = (directory: string, name: string) => {
+  const remove = (name: string) => {
     return ({ disk }: SimulatedNode): void => {
-      const found = disk.find(directory);
+      const found = disk.find('/groups');
       assert.ok(found instanceof SimulatedDirectory);
       found.remove(name);
     };
@@ -123,10 +123,9 @@ test('a start refuses a journal that has lost something, however that came about
   const damages = {
     'its first byte': flip(RECORDS, 0),
     'its last byte': flip(RECORDS, -1),
-    'both slots of its marker': flip('/groups/journal/marker', 2, 4098),
-    'its records': remove('/groups/journal', 'records'),
-    'its marker': remove('/groups/journal', 'marker'),
-    'its folder': remove('/groups', 'journal'),
+    'both slots of its marker': flip('/groups/journal.marker', 2, 4098),
+    'its records': remove('journal'),
+    'its marker': remove('journal.marker'),
   };
   for (const [what, damage] of Object.entries(damages)) {
     const { node, appendToAll } = await started(3);
@@ -200,7 +199,7 @@ class BusyGroup {
   }
 }
 
-test('whenever the power goes or an fsync fails, each log is what was acknowledged, or on its way from it', async () => {
+test('whenever the power goes or an fsync fails, each log keeps what was acknowledged', async () => {
   let journaled = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = seededRandom(seed);

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { readFileSync, statSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { actorId, groupId, term } from '../../src/base/index.js';
+import { withStoppedStream } from '../../src/offline/dump.js';
+import { inspectNode } from '../../src/offline/inspect-node.js';
+import { verifyNode } from '../../src/offline/verify-node.js';
+import { copyOf, INCARNATION, membershipOf, newNode, RecordChain, scratchDirectory } from '../storage/fixture.js';
+
+const GROUPS = [0, 1, 2].map(groupId);
+
+/** What a kill leaves of a node with three groups, each with two records that are only in the journal. */
+async function killed(t: TestContext) {
+  const dir = await scratchDirectory(t);
+  const { storage } = await newNode(t, dir);
+  const common = { incarnation: INCARNATION, membership: membershipOf(1) };
+  await storage.createGroup({ ...common, group: groupId(0), machine: 'cluster' });
+  await storage.createGroup({ ...common, group: groupId(2), machine: 'stream' });
+  await storage.persist(GROUPS.map((group) => ({ group, records: [], hardState: { term: term(1), vote: undefined } })));
+  const records = new RecordChain().addMany(2, { kind: 'no-op', bytes: 0 });
+  await storage.persist(GROUPS.map((group) => ({ group, records })));
+  const dataDir = await copyOf(t, dir);
+  return { node: { dataDir, actor: actorId(1) }, journal: join(dataDir, 'node-1', 'groups', 'journal') };
+}
+
+test('verify, inspect and dump see what a kill has left in the journal, and leave it there', async (t) => {
+  const { node, journal } = await killed(t);
+  const before = readFileSync(journal);
+  const { groups, damages } = await verifyNode(node);
+  assert.deepEqual(damages, []);
+  assert.deepEqual(
+    groups.map(({ records }) => records),
+    [2, 2, 2],
+  );
+  assert.deepEqual(
+    (await inspectNode(node)).groups.map(({ journaledThrough }) => journaledThrough),
+    [2, 2, 2],
+  );
+  assert.equal(await withStoppedStream(node, async ({ recovered }) => recovered.tail.index), 2);
+  assert.deepEqual(readFileSync(journal), before);
+});
+
+test('verify and dump tell of a journal that has lost its end', async (t) => {
+  const { node, journal } = await killed(t);
+  truncateSync(journal, statSync(journal).size - 1);
+  assert.deepEqual(
+    (await verifyNode(node)).damages.map(({ file, remedy }) => [file, remedy]),
+    [[journal, 'replace']],
+  );
+  await assert.rejects(
+    withStoppedStream(node, async () => undefined),
+    (error: Error) => error.message.startsWith(`${journal} is missing or damaged`),
+  );
+});
