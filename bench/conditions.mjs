@@ -39,7 +39,8 @@ async function fill(client) {
 /** Waits until the nodes have made their indexes, which would take the processors from both kinds of appends. */
 async function indexed(children) {
   const startMs = performance.now();
-  for (let beforeUs = 0; processorTimeUs(children) - beforeUs > IDLE_US; await sleep(5000))
+  // A thread that ends takes its time with it: the sum falls then.
+  for (let beforeUs = 0; Math.abs(processorTimeUs(children) - beforeUs) > IDLE_US; await sleep(5000))
     beforeUs = processorTimeUs(children);
   print({ indexSeconds: Math.round((performance.now() - startMs) / 1000) });
 }
