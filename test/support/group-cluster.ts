@@ -180,11 +180,14 @@ export class GroupCluster {
     await until(
       'every group rests',
       async () => {
-        const statuses = [...(await this.statuses()).values()].flat();
-        awake = JSON.stringify(statuses.filter(({ isQuiesced }) => !isQuiesced).slice(0, 10));
+        const statuses = [...(await this.statuses())].flatMap(([{ actor }, rows]) =>
+          rows.map((row) => ({ actor, ...row })),
+        );
+        const first = statuses.find(({ isQuiesced }) => !isQuiesced);
+        awake = JSON.stringify(statuses.filter(({ group }) => group === first?.group));
         return statuses.length === this.groups * this.running.length && statuses.every(({ isQuiesced }) => isQuiesced);
       },
-      { timeoutMs, state: () => awake },
+      { timeoutMs, state: () => `${awake}\n${this.logs()}` },
     );
   }
 
