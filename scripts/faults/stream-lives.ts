@@ -47,7 +47,8 @@ export async function streamLives(
       }
       await producers.stop();
       const texts: string[] = [];
-      for await (const event of there.read()) texts.push(event.text());
+      // By default a node without a leader gives what it knows to be committed, which may be less.
+      for await (const event of there.read({ consistency: 'confirmed' })) texts.push(event.text());
       for (const text of producers.acknowledged.keys()) assert.ok(texts.includes(text), `${name} has lost ${text}`);
       await there.close();
       await insist(() => client.deleteStream(name), 'NOT_FOUND');

@@ -71,12 +71,6 @@ export class Journal {
     await (this.file === undefined ? removeJournalFiles(disk, groupsPath) : this.removeFile());
   }
 
-  /** Before a group is removed, between two writes. What it had in the journal leaves the disk soon after. */
-  async dismiss(group: GroupId): Promise<void> {
-    await this.forget([group]);
-    this.drain();
-  }
-
   get isDraining(): boolean {
     return this.unflushed !== undefined;
   }
@@ -147,8 +141,8 @@ export class Journal {
     return flushed.flatMap((group) => this.mentioned.get(group)?.flush() ?? []);
   }
 
-  /** The records of these groups go into their segments, and count no more here. */
-  private async forget(groups: readonly GroupId[]): Promise<void> {
+  /** The records of these groups go into their segments, and count no more here. Not beside a write. */
+  async forget(groups: readonly GroupId[]): Promise<void> {
     const mentioned = groups.filter((group) => this.mentioned.has(group));
     if (mentioned.length === 0) return;
     await Promise.all(mentioned.map((group) => this.mentioned.get(group)?.flush()));

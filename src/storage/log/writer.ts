@@ -78,7 +78,8 @@ export class Writer {
       this.leaving.clear();
       try {
         await this.write(calls);
-        for (const [group] of leaving) if (this.failure === undefined) await this.journal.dismiss(group);
+        if (leaving.length > 0 && this.failure === undefined)
+          await this.journal.forget(leaving.map(([group]) => group));
       } catch (error) {
         this.options.onFailure(error);
       }
