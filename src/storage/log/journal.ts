@@ -12,7 +12,7 @@ import {
 } from './journal-file.js';
 import { bytesOf, type GroupWrite } from './write-queue.js';
 
-/** So many groups share an fsync, or none do: for fewer, a journal is not worth its own. */
+/** At least so many groups share an fsync: fewer would save too little to be written twice. */
 const SHARING_GROUPS = 3;
 
 /** What a record takes in memory beside its bytes while it waits for its segment. */
@@ -65,7 +65,7 @@ export class Journal {
     const { disk, groupsPath } = this.options;
     if (!names.some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
     const journaled = await readJournal(disk, groupsPath);
-    // Open, it has the disk space that the replay takes.
+    // Opening it makes the ballast free the disk space that the replay takes.
     if (journaled.size > 0) this.file = await JournalFile.open(this.options);
     await replay(journaled);
     await (this.file === undefined ? removeJournalFiles(disk, groupsPath) : this.removeFile());
@@ -95,7 +95,7 @@ export class Journal {
     await Promise.all(own);
   }
 
-  /** Empties it where it has drained. Not in the path of a write: its callers have been answered. */
+  /** Empties it where it has drained. The last write was answered before; the next one waits for this. */
   async emptyIfDrained(): Promise<void> {
     if (this.unflushed?.length !== 0) return;
     await this.removeFile();
