@@ -83,9 +83,11 @@ test('files of test/cluster run one after another, after the others', async (con
 
 test('a signal ends the files under way, and the run fails', async (context) => {
   const waits = testFile(
-    "import { writeFileSync } from 'node:fs';",
+    "import { renameSync, writeFileSync } from 'node:fs';",
     "test('waits', async () => {",
-    "  writeFileSync('pid', String(process.pid));",
+    // A file that is read while it is still empty gives 0, and process 0 always runs.
+    "  writeFileSync('pid.new', String(process.pid));",
+    "  renameSync('pid.new', 'pid');",
     '  await new Promise((resolve) => setTimeout(resolve, 60_000));',
     '});',
   );
