@@ -27,7 +27,7 @@ import {
 } from './leader.js';
 import type { TermStart } from './log-shape.js';
 import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
-import { isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
+import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
@@ -218,10 +218,10 @@ export class RaftCore {
     return appendConfiguration(server, role, configuration, introduced);
   }
 
-  /** The leader is about to be asked for something: a follower that has quiesced counts on hearing it again. */
+  /** The leader is about to be sent a command: a follower that has quiesced counts on hearing it again. */
   expectLeader(nowMs: number): void {
     this.observe(nowMs);
-    if (this.server.role.name === 'follower') wakeFollower(this.server, this.server.role);
+    expectLeader(this.server);
   }
 
   /** The leader should have been heard by now. It may be gone, and with it what is sent there. */
@@ -235,8 +235,9 @@ export class RaftCore {
    * Asks for an index that is safe to read at; the answer is in the output's `reads`. False where no leader is known.
    */
   readIndex(requestId: number, nowMs: number): boolean {
-    this.expectLeader(nowMs);
+    this.observe(nowMs);
     const { server } = this;
+    if (server.role.name === 'follower') wakeFollower(server, server.role);
     if (server.role.name === 'leader') addRead(server, server.role, server.self, requestId);
     else if (server.leader !== undefined)
       server.send(server.leader, { type: 'read-index-request', term: server.term, requestId });

@@ -151,6 +151,7 @@ export function acknowledge(server: ServerState, leader: ActorId, asked: boolean
 
 export function followLeader(server: ServerState, leader: ActorId): void {
   assert(server.role.name !== 'leader', `two leaders in term ${server.term}: ${server.self} and ${leader}`);
+  server.leaderlessTerms = 0;
   server.becomeFollower(server.term, leader);
   server.leaderHeardMs = server.nowMs;
 }

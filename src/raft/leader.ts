@@ -59,6 +59,7 @@ export function becomeLeader(server: ServerState): void {
     quiescence: { name: 'awake' },
   };
   server.role = role;
+  server.leaderlessTerms = 0;
   followMembers(server, role);
   server.log.append(noopIndex, server.term);
   server.output.ownEntries.push({ index: noopIndex, configuration: undefined });

@@ -144,6 +144,14 @@ export function wakeFollower(server: ServerState, role: FollowerRole): void {
   server.awaitLeader();
 }
 
+/** A command need not wake the leader, which may refuse it or look into it for long: so it is asked to speak. */
+export function expectLeader(server: ServerState): void {
+  const { role } = server;
+  if (role.name !== 'follower' || role.quiescence !== 'quiesced') return;
+  wakeFollower(server, role);
+  askLeaderToSpeak(server, role);
+}
+
 /**
  * A member campaigns. Where that is the leader itself it leads no more; else it may only be that the candidate and the
  * leader don't hear each other.

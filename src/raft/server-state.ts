@@ -113,6 +113,11 @@ export interface CoreOptions {
   readonly deletedLog?: LastEntry | undefined;
 }
 
+/** So many terms without a leader are taken for split votes; with each further one a server waits twice as long … */
+const SPLIT_TERMS = 2;
+/** … up to so many times. */
+const BACK_OFF_MAX = 8;
+
 /** What a server knows. Only the handlers in the neighbouring files change it. */
 export class ServerState {
   readonly self: ActorId;
@@ -139,6 +144,8 @@ export class ServerState {
   electionDeadlineMs: number;
   /** When the leader of this term was last heard. */
   leaderHeardMs = Number.NEGATIVE_INFINITY;
+  /** Terms that this server has entered since it last led, or heard a leader. */
+  leaderlessTerms = 0;
   output = new Output();
   /** The configurations mean another server by this one's name: one that had the name before it. */
   hasStaleIdentity = false;
@@ -212,6 +219,7 @@ export class ServerState {
     if (next.term > this.hardState.term) {
       this.matchedIndex = this.commitIndex;
       this.acknowledgedIndex = this.commitIndex;
+      this.leaderlessTerms++;
     }
     this.hardState = next;
     this.durability.hardStateChanged();
@@ -231,11 +239,13 @@ export class ServerState {
 
   /**
    * Draws the next election deadline: after `base` and, at random, up to `spread` more (section 3.4). A server under
-   * disk pressure lets the other servers stand first.
+   * disk pressure lets the other servers stand first. Where one election after another fails, all wait longer: votes
+   * may take more time to reach the disks than a candidate waits, and then no election would ever be won.
    */
   resetElectionDeadline(baseMs: number, spreadMs: number): void {
     const pressureMs = this.diskPressure === 'ok' ? 0 : this.settings.electionTimeoutMs;
-    this.electionDeadlineMs = this.nowMs + baseMs + pressureMs + Math.floor(this.random() * spreadMs);
+    const backOff = Math.min(BACK_OFF_MAX, 2 ** Math.max(0, this.leaderlessTerms - SPLIT_TERMS));
+    this.electionDeadlineMs = this.nowMs + pressureMs + backOff * (baseMs + Math.floor(this.random() * spreadMs));
   }
 
   /** Steps down, or follows another leader. A new term has no vote yet. */

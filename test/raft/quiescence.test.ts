@@ -219,3 +219,15 @@ test('a follower that is about to forward something expects to hear the leader',
   cluster.node(2).core.expectLeader(cluster.nowMs);
   assert.ok(cluster.node(2).core.nextDeadlineMs < Number.POSITIVE_INFINITY);
 });
+
+test('a follower does not miss a leader that proposes nothing of what it has forwarded', () => {
+  const cluster = quiescedCluster();
+  cluster.node(2).core.expectLeader(cluster.nowMs);
+  const { campaigns } = cluster.node(2);
+  for (let passedMs = 0; passedMs < 3000; passedMs += 100) {
+    cluster.settle();
+    cluster.tick(100);
+  }
+  assert.equal(cluster.node(2).campaigns, campaigns);
+  assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
+});
