@@ -2,16 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
 import { decodeProgress, type GroupProgress, type Progress } from '../../src/machine/stream/index.js';
-import { OpenEvent, Slabs } from '../../src/stream/consumers/open-event.js';
+import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { ProgressKeeper } from '../../src/stream/consumers/progress-keeper.js';
-import { groupAt } from '../support/consumer-group.js';
-
-function openEvent(at: number): OpenEvent {
-  const id = { counter: counter(at), actor: actorId(1) };
-  const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
-  const event = { id, namespace: '/a', timestampMs: 0, data: new Uint8Array(0), ...nothing };
-  return Object.assign(new OpenEvent(event, new Slabs()), { place: { first: at, isSettled: false } });
-}
+import { packBody } from '../../src/wire/index.js';
+import { groupAt, openEvent } from '../support/consumer-group.js';
 
 test('what could not be written down stays open: the group does not go past it', async () => {
   const written: GroupProgress[] = [];
@@ -22,7 +16,7 @@ test('what could not be written down stays open: the group does not go past it',
     return { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
   };
   const keeper = new ProgressKeeper(groupAt(0), term(1), append);
-  const events = [1, 2, 3].map(openEvent);
+  const events = [1, 2, 3].map((each) => openEvent(each));
   const [first, second, third] = events;
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
   const done = (event: OpenEvent) => keeper.note({ settled: [event], failed: [], acknowledged: 1, parked: 0 });
@@ -55,7 +49,7 @@ test('an event that stays open holds the position back, however many behind it a
   const first = openEvent(1);
   keeper.read([first], 1, 0);
   for (let at = 2; at <= 30; at += 3) {
-    const events = [at, at + 1, at + 2].map(openEvent);
+    const events = [at, at + 1, at + 2].map((each) => openEvent(each));
     keeper.read(events, at + 2, 0);
     // The last one waits for the next round.
     await settle(events.slice(0, 2));
@@ -69,4 +63,16 @@ test('an event that stays open holds the position back, however many behind it a
   );
   await settle([first]);
   assert.deepEqual([written.at(-1)?.position, written.at(-1)?.settled, keeper.openCount], [31, [], 0]);
+});
+
+test('nothing is kept of events that were settled with batches, though no position is written', async () => {
+  const place = { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
+  const keeper = new ProgressKeeper(groupAt(0), term(1), async () => place);
+  const batch = { body: packBody([{ namespace: '/a', data: new Uint8Array(0) }]) };
+  for (let at = 1; at <= 100; at++) {
+    const settled = [openEvent(at)];
+    keeper.read(settled, at, 0);
+    await keeper.noteWith({ settled, failed: [], acknowledged: 1, parked: 0 }, batch);
+  }
+  assert.deepEqual(keeper['open'], []);
 });

@@ -1,10 +1,11 @@
-import { counter, present } from '../../src/base/index.js';
+import { actorId, counter, present } from '../../src/base/index.js';
 import {
   type ConsumerGroup,
   ConsumerGroups,
   type GroupSettings,
   type Webhook,
 } from '../../src/machine/stream/index.js';
+import { EventCopier, type OpenEvent } from '../../src/stream/consumers/open-event.js';
 
 export const GROUP_SETTINGS: GroupSettings = {
   filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
@@ -35,3 +36,10 @@ export const WEBHOOK: Webhook = {
   pausedFor: '',
   incarnation: '',
 };
+
+/** One without data. */
+export function openEvent(at: number, namespace = '/a'): OpenEvent {
+  const id = { counter: counter(at), actor: actorId(1) };
+  const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
+  return new EventCopier().copy({ id, namespace, timestampMs: 0, data: new Uint8Array(0), ...nothing });
+}

@@ -6,7 +6,7 @@ import type { StreamLog } from '../ports.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
 import { firstOf, type StreamGroup } from '../stream-group.js';
 import type { GroupShare } from './group-memory.js';
-import { OpenEvent, Slabs, weightOf } from './open-event.js';
+import { EventCopier, type OpenEvent, weightOf } from './open-event.js';
 import { isOvertaken } from './parked-copies.js';
 import { Replays } from './replays.js';
 import { selectedAs } from './selected.js';
@@ -58,7 +58,8 @@ export class Feed {
     const skipped = this.skipRemoved();
     const { firstCounter } = firstOf(group);
     try {
-      return { ...(await this.readSome(signal)), through: this.through, skipped };
+      const { events, replays } = await this.readSome(signal);
+      return { events, replays, through: this.through, skipped };
     } catch (error) {
       if (!isOvertaken(error, group, firstCounter)) throw error;
       return { events: [], replays: [], through: this.through, skipped };
@@ -75,8 +76,9 @@ export class Feed {
       this.next = undefined;
       return { events: [], replays: [] };
     }
-    const slabs = new Slabs();
-    const replays = (await this.replays.next()).map(({ event, range }) => new OpenEvent(event, slabs, range));
+    const copier = new EventCopier();
+    const parked = await this.replays.next();
+    const replays = parked.map(({ event, range }) => Object.assign(copier.copy(event), { copies: range }));
     if (replays.length > 0) {
       memory.changed(weightOf(replays));
       return { events: [], replays };
@@ -88,7 +90,7 @@ export class Feed {
       const { appliedIndex, machine } = group.state;
       const end = machine.nextCounter - 1;
       const found = await this.matching.next(from, appliedIndex);
-      const selecting = selectedAs((event) => new OpenEvent(event, slabs), found, this.filter, this.through);
+      const selecting = selectedAs((event) => copier.copy(event), found, this.filter, this.through);
       const wanted = await inTurns(turns, selecting);
       this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
       this.through = found.through === appliedIndex ? end : Math.max(this.through, wanted.at(-1)?.counter ?? 0);

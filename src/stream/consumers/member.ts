@@ -1,4 +1,4 @@
-import type { FlotillaError } from '../../base/index.js';
+import { type FlotillaError, LIMITS } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
@@ -55,4 +55,35 @@ export interface Seat {
   settle(settlement: Settlement): Promise<Proposed | undefined>;
   /** What it holds comes to others at once. */
   leave(): void;
+}
+
+/** A member, as its group knows it. */
+export interface Member {
+  readonly port: MemberPort;
+  /** Events that it holds. */
+  inFlight: number;
+  credit: number;
+  /** Of events that its connection is to take first: from so many on, and while it has to wait, it gets no more. */
+  unsentBytes: number;
+  isWaiting: boolean;
+}
+
+/** A member holds events until this time, monotonic. */
+export interface Lease {
+  readonly member: Member;
+  readonly untilMs: number;
+}
+
+/** How many more events a member can take now. */
+export function roomOf({ credit, inFlight, isWaiting, unsentBytes }: Member, maxInFlightPerMember: number): number {
+  return isWaiting || unsentBytes >= LIMITS.readResponseBytes ? 0 : Math.min(credit, maxInFlightPerMember - inFlight);
+}
+
+/** The member that holds the fewest events, among those that can take one more. */
+export function idlestOf(members: Iterable<Member>, maxInFlightPerMember: number): Member | undefined {
+  let idlest: Member | undefined;
+  for (const member of members)
+    if (roomOf(member, maxInFlightPerMember) > 0 && member.inFlight < (idlest?.inFlight ?? Number.POSITIVE_INFINITY))
+      idlest = member;
+  return idlest;
 }

@@ -1,6 +1,7 @@
-import { type ActorId, type Counter, present } from '../../base/index.js';
+import type { Counter } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
+import type { Lease } from './member.js';
 
 /** What the objects of an event take beside its texts and data, about, and those of a pair of its metadata. */
 const EVENT_OBJECT_BYTES = 512;
@@ -9,87 +10,104 @@ const PAIR_BYTES = 80;
 /** Small events share a buffer of this size: to allocate one costs more than all else that is done for an event. */
 const SLAB_BYTES = 2048;
 
-/** Where an event stands in the progress of its group. It outlives the event, which may be large. */
-export interface Place {
-  /** Counter of the first that is settled with it. */
-  readonly first: number;
-  /** The log says so, or is about to. */
-  isSettled: boolean;
+/** What an event mostly has in common with the one before it. */
+interface Shared extends Pick<Event, 'timestampMs' | 'type' | 'contentType'>, Pick<Event['id'], 'actor'> {
+  /** Holds its data. */
+  readonly slab: ArrayBuffer;
 }
 
-/** Holds copies of the data of events: a view would keep all in memory that was read with it. */
-export class Slabs {
-  /** The last copy is in this one, and ends at `used`. */
-  buffer = new ArrayBuffer(0);
-  used = 0;
-  private bytes = new Uint8Array(this.buffer);
-
-  add(data: Uint8Array, length: number): void {
-    if (this.used + length > this.bytes.length) {
-      this.buffer = new ArrayBuffer(Math.max(SLAB_BYTES, length));
-      this.bytes = new Uint8Array(this.buffer);
-      this.used = 0;
-    }
-    this.bytes.set(data, this.used);
-    this.used += length;
-  }
+/** Events that go out one by one, each when the one before it is settled. */
+export interface Lane {
+  readonly name: string;
+  /** Undefined where all are settled. */
+  last: OpenEvent | undefined;
 }
 
 /**
  * An event that concerns a group and is not settled. Thousands wait at a time, and the garbage collector copies each
- * object that waits: so the event is kept in the fields of this one, and is put together again when it goes out.
+ * object that waits: so all that is known of the event is in the fields of this one, or shared with other events.
  */
 export class OpenEvent {
   readonly counter: Counter;
-  readonly namespace: string;
-  /** Bytes of its texts and data, and of the memory that it takes in all. */
+  /** Bytes of its texts and data. */
   readonly size: number;
-  readonly weight: number;
-  /** One that was parked and comes again has none. */
-  place: Place | undefined = undefined;
+  namespace: string;
+  /** Counter of the first event that is settled with it: those before it may not concern the group. */
+  first: number;
+  /** Of an event that was parked and comes again: the counters of copies, which are settled in its place. */
+  copies: CounterRange | undefined = undefined;
   /** That have failed. */
   attempts = 0;
+  lane: Lane | undefined = undefined;
   /** The next of its lane, which waits for it. */
   behind: OpenEvent | undefined = undefined;
-  private readonly copies: CounterRange | undefined;
-  private readonly actor: ActorId;
-  private readonly parentId: Event['parentId'];
-  private readonly timestampMs: number;
-  private readonly type: Event['type'];
-  private readonly contentType: Event['contentType'];
-  private readonly metadata: Event['metadata'];
-  private readonly slab: ArrayBuffer;
+  /** While a member holds it; with the number of that delivery, and whether its answer is on its way into the log. */
+  lease: Lease | undefined = undefined;
+  delivery = 0;
+  isSettling = false;
+  private readonly shared: Shared;
   private readonly offset: number;
   private readonly length: number;
+  private readonly parentId: Event['parentId'];
+  private readonly metadata: Event['metadata'];
 
-  /** `copies`: of an event that was parked and comes again, the counters of copies that are settled with it. */
-  constructor(event: Event, slabs: Slabs, copies?: CounterRange) {
+  /** See {@link EventCopier}. */
+  constructor(event: Event, shared: Shared, offset: number) {
     this.counter = event.id.counter;
-    this.namespace = event.namespace;
     this.size = sizeOf(event);
-    this.weight = this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (event.metadata?.size ?? 0);
-    this.copies = copies;
-    this.actor = event.id.actor;
-    this.parentId = event.parentId;
-    this.timestampMs = event.timestampMs;
-    this.type = event.type;
-    this.contentType = event.contentType;
-    this.metadata = event.metadata;
+    this.namespace = event.namespace;
+    this.first = event.id.counter;
+    this.shared = shared;
+    this.offset = offset;
     this.length = event.data.byteLength;
-    slabs.add(event.data, this.length);
-    this.slab = slabs.buffer;
-    this.offset = slabs.used - this.length;
+    this.parentId = event.parentId;
+    this.metadata = event.metadata;
   }
 
   get event(): Event {
-    const { counter, actor, parentId, namespace, timestampMs, type, contentType, metadata } = this;
-    const data = new Uint8Array(this.slab, this.offset, this.length);
+    const { counter, parentId, namespace, metadata } = this;
+    const { slab, actor, timestampMs, type, contentType } = this.shared;
+    const data = new Uint8Array(slab, this.offset, this.length);
     return { id: { counter, actor }, parentId, namespace, timestampMs, data, type, contentType, metadata };
   }
 
-  /** What is settled with it: it, and all before it that do not concern the group; or its copies. */
-  get range(): CounterRange {
-    return this.copies ?? [present(this.place, 'an event that was read has its place').first, this.counter];
+  /** Bytes of the memory that it takes in all. */
+  get weight(): number {
+    return this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0);
+  }
+
+  /** What the group's state knows its failed attempts by. */
+  get key(): number {
+    return this.copies?.[1] ?? this.counter;
+  }
+}
+
+/** Makes open events, with copies of the data: a view would keep all in memory that was read with it. */
+export class EventCopier {
+  private bytes = new Uint8Array(0);
+  private slab = this.bytes.buffer;
+  private used = 0;
+  private shared: Shared | undefined;
+
+  copy(event: Event): OpenEvent {
+    const { byteLength } = event.data;
+    if (this.used + byteLength > this.bytes.length) {
+      this.slab = new ArrayBuffer(Math.max(SLAB_BYTES, byteLength));
+      this.bytes = new Uint8Array(this.slab);
+      this.used = 0;
+    }
+    const offset = this.used;
+    this.bytes.set(event.data, offset);
+    this.used += byteLength;
+    return new OpenEvent(event, this.sharedBy(event), offset);
+  }
+
+  private sharedBy({ id: { actor }, timestampMs, type, contentType }: Event): Shared {
+    const { shared, slab } = this;
+    const isNeighbour = shared?.slab === slab && shared.actor === actor && shared.timestampMs === timestampMs;
+    if (isNeighbour && shared.type === type && shared.contentType === contentType) return shared;
+    this.shared = { slab, actor, timestampMs, type, contentType };
+    return this.shared;
   }
 }
 

@@ -1,4 +1,4 @@
-import { BoundedQueue, type Term } from '../../base/index.js';
+import type { Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type AttemptReport,
@@ -8,9 +8,10 @@ import {
   type FailedEvent,
   joined,
   type Progress,
+  without,
 } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
-import type { OpenEvent, Place } from './open-event.js';
+import type { OpenEvent } from './open-event.js';
 
 /** Appends progress, with a batch or without one. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
@@ -38,8 +39,8 @@ export class ProgressKeeper {
   private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
   private readonly term: Term;
   private readonly append: AppendProgress;
-  /** Of all events that are not settled, and of some that are, in the order of the stream. */
-  private readonly places = new BoundedQueue<Place>(Number.POSITIVE_INFINITY);
+  /** What was read and is not settled, nor about to be: ascending, and apart. */
+  private open: readonly CounterRange[] = [];
   /** So many events are not settled, those that were parked and came again included. */
   openCount = 0;
   /** Everything that concerns the group is known up to this counter. */
@@ -72,8 +73,7 @@ export class ProgressKeeper {
 
   /** The group has read on. */
   read(events: readonly OpenEvent[], through: number, skipped: number): void {
-    for (const { place } of events) if (place !== undefined) this.places.push(place);
-    this.openCount += events.length;
+    this.opened(rangesOf(events), events.length);
     this.known = through;
     this.skipped += skipped;
   }
@@ -81,7 +81,7 @@ export class ProgressKeeper {
   /** Resolves when it is committed. Rejects where the group is led elsewhere now, or was set back. */
   note(changes: Changes): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.waiting.push({ ...changes, resolve, reject });
+      this.waiting.push({ resolve, reject, ...changes });
       void this.write();
     });
   }
@@ -91,8 +91,9 @@ export class ProgressKeeper {
     // Its events still count as open: what is written meanwhile must not go past them.
     this.batches++;
     try {
-      const place = await this.append(this.encoded([changes], 0, 0), batch);
-      this.mark(changes.settled, true);
+      const settled = rangesOf(changes.settled);
+      const place = await this.append(this.encoded([changes], settled, 0, 0), batch);
+      this.closed(settled, changes.settled.length);
       return place;
     } finally {
       this.batches--;
@@ -107,16 +108,17 @@ export class ProgressKeeper {
       const written = this.waiting.splice(0);
       const { skipped } = this;
       this.skipped = 0;
-      for (const { settled } of written) this.mark(settled, true);
+      const settled = joined(written.flatMap((each) => rangesOf(each.settled)));
+      const count = written.reduce((sum, each) => sum + each.settled.length, 0);
+      this.closed(settled, count);
       const { position } = this;
       try {
-        await this.append(this.encoded(written, position, skipped));
+        await this.append(this.encoded(written, settled, position, skipped));
         this.committed = position;
-        this.forgetSettled();
         for (const { resolve } of written) resolve();
       } catch (error) {
         // Nothing of it is in the log: what is written next must not go past these events.
-        for (const { settled } of written) this.mark(settled, false);
+        this.opened(settled, count);
         this.skipped += skipped;
         for (const { reject } of written) reject(error);
       }
@@ -126,54 +128,49 @@ export class ProgressKeeper {
 
   /** Everything up to this counter is settled. */
   private get position(): number {
-    let at = 0;
-    while (this.places.at(at)?.isSettled === true) at++;
-    return (this.places.at(at)?.first ?? this.known + 1) - 1;
+    return (this.open[0]?.[0] ?? this.known + 1) - 1;
   }
 
-  /** Nothing is on its way into the log. */
-  private forgetSettled(): void {
-    while (this.places.peek()?.isSettled === true) this.places.shift();
-    // One that stays open for long does not keep all others behind it.
-    if (this.places.length <= 2 * this.openCount) return;
-    for (const place of this.places.drain()) if (!place.isSettled) this.places.push(place);
+  private opened(ranges: readonly CounterRange[], count: number): void {
+    if (ranges.length > 0) this.open = joined([...this.open, ...ranges]);
+    this.openCount += count;
   }
 
-  private mark(events: readonly OpenEvent[], isSettled: boolean): void {
-    for (const { place } of events) if (place !== undefined) place.isSettled = isSettled;
-    this.openCount += isSettled ? -events.length : events.length;
+  private closed(ranges: readonly CounterRange[], count: number): void {
+    this.open = without(this.open, ranges);
+    this.openCount -= count;
   }
 
-  private encoded(changes: readonly Changes[], position: number, skipped: number): Progress {
+  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, skipped: number): Progress {
     const { name, generation } = this.group;
-    const settled: CounterRange[] = [];
     const replayed: CounterRange[] = [];
-    const failed: FailedEvent[] = [];
+    for (const each of changes) for (const { copies } of each.settled) if (copies !== undefined) replayed.push(copies);
     const reports = changes.flatMap(({ report }) => report ?? []);
-    let acknowledged = 0;
-    let parked = 0;
-    for (const each of changes) {
-      for (const open of each.settled) {
-        if (open.place === undefined) replayed.push(open.range);
-        // What lies below the position is known to be settled.
-        else if (open.counter > position) settled.push(open.range);
-      }
-      failed.push(...each.failed);
-      acknowledged += each.acknowledged;
-      parked += each.parked;
-    }
     const payload = encodeProgress({
       group: name,
       generation,
       position,
-      settled: joined(settled),
+      // What lies below the position is known to be settled.
+      settled: settled.filter(([, last]) => last > position),
       ...(replayed.length === 0 ? {} : { replayed }),
-      failed,
-      acknowledged,
-      parked,
+      failed: changes.flatMap(({ failed }) => failed),
+      acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
+      parked: changes.reduce((sum, { parked }) => sum + parked, 0),
       skipped,
       ...(reports.length === 0 ? {} : { reports }),
     });
     return { term: this.term, group: name, generation, payload };
   }
+}
+
+/** What is settled with these events, ascending and apart. Those that were parked and came again have no part in it. */
+function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
+  const ranges: [number, number][] = [];
+  for (const { first, counter, copies } of events) {
+    if (copies !== undefined) continue;
+    const before = ranges.at(-1);
+    if (before?.[1] === first - 1) before[1] = counter;
+    else ranges.push([first, counter]);
+  }
+  return joined(ranges);
 }

@@ -5,8 +5,17 @@ import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/st
 import type { Fed } from './feed.js';
 import type { GroupShare } from './group-memory.js';
 import { Lanes } from './lanes.js';
-import { type Held, idlestOf, Leases, type Member, roomOf } from './leases.js';
-import type { Delivery, MemberPort, Refusal, Seat, Settlement } from './member.js';
+import { Leases } from './leases.js';
+import {
+  type Delivery,
+  idlestOf,
+  type Member,
+  type MemberPort,
+  type Refusal,
+  roomOf,
+  type Seat,
+  type Settlement,
+} from './member.js';
 import { type OpenEvent, weightOf } from './open-event.js';
 import { parkedCopy } from './parked.js';
 import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
@@ -107,13 +116,13 @@ export class Runner {
         const { events, replays, through, skipped } = await read(signal);
         if (signal.aborted) return;
         for (const event of events) {
-          event.place = { first: this.known + 1, isSettled: false };
+          event.first = this.known + 1;
           this.known = event.counter;
         }
         const open = replays.concat(events);
         this.progress.read(open, through, skipped);
         for (const each of open) {
-          const failure = failed.size === 0 ? undefined : failed.get(each.range[1]);
+          const failure = failed.size === 0 ? undefined : failed.get(each.key);
           each.attempts = failure?.[1] ?? 0;
           // What waits for its next attempt goes on doing so under another leader.
           const pauseMs = failure === undefined ? 0 : failure[2] - this.options.clock.utcMs();
@@ -177,13 +186,10 @@ export class Runner {
 
   /** What goes together is numbered one by one, in the order of the stream. */
   private send(member: Member, events: readonly OpenEvent[]): void {
-    const untilMs = this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs;
+    const lease = { member, untilMs: this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs };
     const deliveries = events
       .toSorted((left, right) => left.counter - right.counter)
-      .map((open): Delivery => {
-        const id = this.leases.give(open, member, untilMs);
-        return { id, attempt: open.attempts + 1, event: open.event };
-      });
+      .map((open): Delivery => ({ id: this.leases.give(open, lease), attempt: open.attempts + 1, event: open.event }));
     const goOn = (): void => {
       member.isWaiting = false;
       member.unsentBytes = 0;
@@ -204,47 +210,39 @@ export class Runner {
     const nowMs = this.options.clock.nowMs();
     if (hasDuplicates([...acknowledged, ...refused.map(({ id }) => id), ...extended]))
       throw invalidArgument('settlement.answers: there are two for one delivery; none of them counts');
-    const find = (id: number): Held => {
-      const held = this.leases.get(id);
-      if (held?.member === member && !held.isSettling) return held;
+    const find = (id: number): OpenEvent => {
+      const open = this.leases.get(id);
+      if (open?.lease?.member === member && !open.isSettling) return open;
       throw new FlotillaError('DELIVERY_EXPIRED', `delivery ${id} is not with this member any more; it comes again`);
     };
-    const done = acknowledged.map(find);
-    const failures = refused.map((refusal) => ({ held: find(refusal.id), refusal }));
-    for (const held of extended.map(find)) this.extend(held, nowMs);
-    const noted = failures.map(({ held, refusal }) => this.fail(held, refusal, report));
-    for (const held of done) held.isSettling = true;
-    const settled = done.map(({ open }) => open);
-    const changes = { settled, failed: [], acknowledged: done.length, parked: 0, report };
+    const settled = acknowledged.map(find);
+    const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
+    for (const open of extended.map(find)) this.extend(open, nowMs);
+    const noted = failures.map(({ open, refusal }) => this.fail(open, refusal, report));
+    for (const open of settled) open.isSettling = true;
+    const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
     let place: Proposed | undefined;
     try {
       // They come first: once the batch is committed, nothing of its settlement may fail.
       if (noted.length > 0) await Promise.all(noted);
       if (batch !== undefined) place = await this.progress.noteWith(changes, batch);
-      else if (done.length > 0) await this.progress.note(changes);
+      else if (settled.length > 0) await this.progress.note(changes);
     } catch (error) {
       // They are still the member's: it may answer once more.
-      for (const held of done) {
-        held.isSettling = false;
-        this.extend(held, this.options.clock.nowMs());
+      for (const open of settled) {
+        open.isSettling = false;
+        this.extend(open, this.options.clock.nowMs());
       }
       throw error;
     }
-    for (const held of done) this.release(held);
+    for (const open of settled) this.leases.end(open);
     this.closed(settled);
     return place;
   }
 
-  private extend(held: Held, nowMs: number): void {
-    this.leases.extend(held, nowMs + this.options.group.settings.ackTimeoutMs);
+  private extend(open: OpenEvent, nowMs: number): void {
+    this.leases.extend(open, nowMs + this.options.group.settings.ackTimeoutMs);
     this.watch();
-  }
-
-  private release(held: Held): void {
-    this.leases.end(held);
-    held.member.inFlight--;
-    // Others may have waited for its place.
-    if (this.lanes.hasNext) this.plan();
   }
 
   private closed(settled: readonly OpenEvent[]): void {
@@ -269,25 +267,26 @@ export class Runner {
   }
 
   /** An attempt has failed: the event comes again after a pause, or is parked. Resolves when that is committed. */
-  private fail(held: Held, { retryMs, parkedFor }: Omit<Refusal, 'id'>, report?: AttemptReport): Promise<void> {
+  private fail(open: OpenEvent, { retryMs, parkedFor }: Omit<Refusal, 'id'>, report?: AttemptReport): Promise<void> {
     const { settings } = this.options.group;
-    const { open } = held;
-    this.release(held);
+    this.leases.end(open);
+    // Others may have waited for its place.
+    if (this.lanes.hasNext) this.plan();
     open.attempts++;
     const isLast = open.attempts >= settings.maxDeliveries && report?.pausedFor === undefined;
     if (parkedFor !== undefined || isLast)
       return this.park(open, parkedFor ?? `not acknowledged in ${open.attempts} attempts`, report);
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (open.attempts - 1));
     const pauseMs = retryMs ?? backoffMs;
-    const failed: FailedEvent = [open.range[1], open.attempts, this.options.clock.utcMs() + pauseMs];
+    const failed: FailedEvent = [open.key, open.attempts, this.options.clock.utcMs() + pauseMs];
     const noted = this.progress.note({ settled: [], failed: [failed], acknowledged: 0, parked: 0, report });
     this.againAfter(pauseMs, open);
     return noted;
   }
 
   /** Its member has left, or has not answered in time. */
-  private expire(held: Held): void {
-    this.fail(held, { retryMs: 0 }).catch(() => {
+  private expire(open: OpenEvent): void {
+    this.fail(open, { retryMs: 0 }).catch(() => {
       // The event comes again all the same; the next leader counts one attempt less.
     });
   }
@@ -320,7 +319,8 @@ export class Runner {
 
   private leave(member: Member): void {
     if (!this.members.delete(member)) return;
-    for (const held of [...this.leases.all]) if (held.member === member && !held.isSettling) this.expire(held);
+    for (const open of this.leases.endingBy(Number.POSITIVE_INFINITY))
+      if (open.lease?.member === member && !open.isSettling) this.expire(open);
     this.plan();
     this.endWithoutMembers();
   }
@@ -337,22 +337,19 @@ export class Runner {
 
   /** Takes back what was not answered for in time. */
   private watch(): void {
-    if (this.timer !== undefined) return;
-    const [next] = this.leases.all;
-    if (next === undefined) return;
+    if (this.timer !== undefined || this.leases.size === 0) return;
     const { clock } = this.options;
-    this.timer = clock.after(Math.max(0, next.untilMs - clock.nowMs()), () => {
+    this.timer = clock.after(Math.max(0, this.leases.firstEndMs - clock.nowMs()), () => {
       this.timer = undefined;
       if (!this.ending.signal.aborted) this.takeBack(clock.nowMs());
     });
   }
 
   private takeBack(nowMs: number): void {
-    for (const held of this.leases.all) {
-      if (held.untilMs > nowMs) break;
+    for (const open of this.leases.endingBy(nowMs)) {
       // What is on its way into the log is not over before it is there.
-      if (held.isSettling) this.extend(held, nowMs);
-      else this.expire(held);
+      if (open.isSettling) this.extend(open, nowMs);
+      else this.expire(open);
     }
     this.watch();
   }

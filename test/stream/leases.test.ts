@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { Lanes } from '../../src/stream/consumers/lanes.js';
+import { Leases } from '../../src/stream/consumers/leases.js';
+import type { Member } from '../../src/stream/consumers/member.js';
+import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
+import { openEvent } from '../support/consumer-group.js';
+
+const FIRST_ID = 2 ** 40;
+const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });
+
+test('leases are found by their ids and end in order, however they are given, extended and ended', () => {
+  const port = { address: '', deliver: () => undefined, ended: () => undefined };
+  const member: Member = { port, inFlight: 0, credit: 0, unsentBytes: 0, isWaiting: false };
+  fc.assert(
+    fc.property(STEPS, (steps) => {
+      const leases = new Leases(FIRST_ID);
+      const held: { readonly id: number; readonly open: OpenEvent; readonly untilMs: number }[] = [];
+      for (const [untilMs, [step, choice]] of steps.entries()) {
+        const [chosen] = step === 'give' ? [] : held.splice(choice % held.length, 1);
+        if (chosen === undefined) {
+          const open = openEvent(untilMs + 1);
+          held.push({ id: leases.give(open, { member, untilMs }), open, untilMs });
+        } else if (step === 'extend') {
+          leases.extend(chosen.open, untilMs);
+          held.push({ ...chosen, untilMs });
+        } else {
+          leases.end(chosen.open);
+          assert.equal(leases.get(chosen.id), undefined);
+        }
+      }
+      assert.ok(held.every(({ id, open }) => leases.get(id) === open));
+      assert.deepEqual([leases.size, leases.firstEndMs], [held.length, held[0]?.untilMs ?? Number.POSITIVE_INFINITY]);
+      assert.deepEqual(
+        leases.endingBy(steps.length / 2).map(({ counter }) => counter),
+        held.filter(({ untilMs }) => untilMs <= steps.length / 2).map(({ open }) => open.counter),
+      );
+      assert.equal(leases.get(FIRST_ID - 15), undefined, 'an id of another leader');
+    }),
+  );
+});
+
+test('lanes without events are forgotten, and one with an event keeps its order meanwhile', () => {
+  const lanes = new Lanes('namespace');
+  const first = openEvent(1, '/slow');
+  lanes.add(first);
+  assert.equal(lanes.next(), first);
+  for (let at = 2; at < 10_000; at++) {
+    const passing = openEvent(at, `/${at}`);
+    lanes.add(passing);
+    assert.equal(lanes.next(), passing);
+    lanes.settled(passing);
+  }
+  assert.ok(lanes['lanes'].size < 100, `${lanes['lanes'].size} lanes`);
+  const second = openEvent(10_000, '/slow');
+  lanes.add(second);
+  assert.equal(lanes.next(), undefined);
+  lanes.settled(first);
+  assert.equal(lanes.next(), second);
+});
