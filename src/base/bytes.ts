@@ -55,6 +55,15 @@ export class ByteSink {
     return this.buffer.subarray(0, this.end);
   }
 
+  get byteLength(): number {
+    return this.end;
+  }
+
+  /** What is written next stands at the beginning. */
+  clear(): void {
+    this.end = 0;
+  }
+
   uint32(value: number): void {
     this.reserve(4);
     const { buffer, end } = this;

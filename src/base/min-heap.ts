@@ -14,8 +14,7 @@ export class MinHeap<Value> {
   push(value: Value): void {
     const { values } = this;
     let at = values.length;
-    // The first has none above it: its parent would stand behind all values.
-    for (;;) {
+    while (at > 0) {
       const parent = (at - 1) >>> 1;
       const above = values[parent];
       if (above === undefined || this.compare(value, above) >= 0) break;

@@ -169,7 +169,7 @@ class IndexWriter implements CopyFile {
       firstName ??= row.name.toString();
       names.add(row.name);
       block.add(row);
-      if (block.bytes.byteLength >= BLOCK_BYTES) endBlock();
+      if (block.byteLength >= BLOCK_BYTES) endBlock();
       if (this.pace.isDue) await this.pace.rest();
     }
     endBlock();

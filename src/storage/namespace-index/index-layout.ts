@@ -130,6 +130,10 @@ export class RowWriter {
     return this.sink.bytes;
   }
 
+  get byteLength(): number {
+    return this.sink.byteLength;
+  }
+
   add({ name, count, first, last, places }: NamespaceRow): void {
     const shared = commonLength(this.before, name);
     this.before = name;
@@ -171,9 +175,9 @@ export function* readRows(bytes: Uint8Array): Generator<NamespaceRow, void, unde
   }
 }
 
-/** `base`: the record before the segment. */
-export function encodePlace(place: NamespacePlace, base: LogIndex): Uint8Array {
-  const sink = new ByteSink();
+/** `base`: the record before the segment. The result is a view of `sink`, which loses what it held. */
+export function encodePlace(place: NamespacePlace, base: LogIndex, sink = new ByteSink()): Uint8Array {
+  sink.clear();
   sink.varint(place.run);
   sink.varint(place.eventBytes);
   sink.varint(place.recordBytes);

@@ -1,4 +1,4 @@
-import { counter, LIMITS, type LogIndex, MinHeap, present, type Work } from '../../base/index.js';
+import { ByteSink, counter, LIMITS, type LogIndex, MinHeap, present, type Work } from '../../base/index.js';
 import { type BatchHeader, type Event, type EventId, sizeOf } from '../../event/index.js';
 import { type BodyReader, batchesOf, type LogRecord, openingStoredBatch, packGathered } from '../../wire/index.js';
 import { encodePlace, type NamespacePlace, RowWriter } from './index-layout.js';
@@ -91,6 +91,7 @@ export class Run {
   /** The rows of its namespaces; the copies go to the file. */
   async rows(file: CopyFile, pace: Pace): Promise<Uint8Array> {
     const rows = new RowWriter(64 * 1024);
+    const places = new ByteSink();
     const { order, starts, batchOf } = await pace.run(this.sorted());
     for (const id of await pace.run(sortedByName(this.names))) {
       const events = order.subarray(present(starts[id], 'a start'), present(starts[id + 1], 'an end'));
@@ -100,7 +101,7 @@ export class Run {
         count: events.length,
         first: this.idOf(first, batchOf),
         last: this.idOf(last, batchOf),
-        places: encodePlace(await this.placeOf(events, batchOf, file, pace), this.base),
+        places: encodePlace(await this.placeOf(events, batchOf, file, pace), this.base, places),
       });
       if (pace.isDue) await pace.rest();
     }
@@ -169,12 +170,12 @@ export class Run {
       recordBytes += batch.recordBytes;
       records.push(batch.record);
     }
-    const place = { run: this.number, eventBytes, recordBytes, records };
     const isSmall = eventBytes <= LIMITS.copiedNamespaceBytes && eventBytes * COPY_RATIO <= this.bytes;
-    if (recordBytes <= eventBytes * COPY_RATIO && !isSmall) return { ...place, copy: undefined };
+    const isCopied = isSmall || recordBytes > eventBytes * COPY_RATIO;
     const { offset } = file;
-    await this.copy(events, batchOf, file, pace);
-    return { ...place, copy: { offset, length: file.offset - offset } };
+    if (isCopied) await this.copy(events, batchOf, file, pace);
+    const copy = isCopied ? { offset, length: file.offset - offset } : undefined;
+    return { run: this.number, eventBytes, recordBytes, records, copy };
   }
 
   /** Copies in pieces that go out to a reader as they are. */
