@@ -27,6 +27,11 @@ export class LeaderReconciler extends ReconcilingLoop {
     this.options = options;
   }
 
+  /** Looks again whenever this node has come to lead the group. */
+  async follow(group: StreamGroup): Promise<void> {
+    for (; !this.ended.aborted; await group.roleChanged()) if (group.role === 'leader') this.check();
+  }
+
   /** Nobody tells when another member is there again and has caught up. */
   protected override get retryMs(): number {
     return LIMITS.leaderReturnCheckMs;
@@ -44,14 +49,15 @@ export class LeaderReconciler extends ReconcilingLoop {
         return [id, known?.term === term ? known : { term, sinceMs: nowMs }];
       }),
     );
-    for (const group of ours) {
+    const misplaced = ours.filter(({ id }) => successorsOf(cluster.state, id, self.actor).length > 0);
+    for (const group of misplaced) {
       const successor = this.successorOf(group);
       // Leadership that has just come here, perhaps from there, is not sent back at once.
       const sinceMs = this.led.get(group.id)?.sinceMs ?? nowMs;
       if (successor !== undefined && (leadsNothing || nowMs - sinceMs >= LIMITS.leaderReturnMs))
         await group.handOver(LIMITS.transferMs, successor.actor);
     }
-    return 'later';
+    return misplaced.length === 0 ? 'nothing' : 'later';
   }
 
   /** The member that is to lead, where it can take over without holding up the stream. */

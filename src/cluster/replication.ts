@@ -108,7 +108,10 @@ export class Replication {
     const { cluster, streams } = this;
     const reconcilers = this.reconcilersOf(options);
     this.reconcilers = reconcilers;
-    for (const { group } of streams.all) reconcilers.memberships.set(group.id, reconcilers.membershipOf(group));
+    for (const { group } of streams.all) {
+      reconcilers.memberships.set(group.id, reconcilers.membershipOf(group));
+      void reconcilers.leaders.follow(group);
+    }
     cluster.onChange(() => {
       this.peerCalled();
       reconcilers.away.check();
@@ -252,6 +255,7 @@ export class Replication {
     if (membership === undefined) return;
     this.reconcilers?.memberships.set(group, membership);
     membership.start();
+    void this.reconcilers?.leaders.follow(stream.group);
   }
 
   private end(group: GroupId): void {

@@ -15,13 +15,14 @@ interface Entry {
 
 /**
  * The deadlines of all groups of a node, on one timer. Most are put off again and again, each by a message of its
- * leader, so the timer that runs is kept, and the deadlines are looked through only when it fires; those of quiesced
- * groups are infinite.
+ * leader, so the timer that runs is kept, and the deadlines are looked through only when it fires. Those of quiesced
+ * groups are infinite, and are not among them.
  */
 export class Deadlines {
   private readonly clock: Clock;
   /** A timer that fires later than this was held up, and with it the process. */
   private readonly lateMs: number;
+  /** Those that are due at some time. */
   private readonly entries = new Set<Entry>();
   private running: { readonly timer: Timer; readonly firesMs: number } | undefined;
   private runsDue = false;
@@ -33,17 +34,25 @@ export class Deadlines {
 
   add(onDue: () => void): Deadline {
     const entry: Entry = { dueMs: Number.POSITIVE_INFINITY, onDue };
-    this.entries.add(entry);
+    let isCancelled = false;
     return {
       set: (dueMs) => {
-        entry.dueMs = dueMs;
-        if (this.entries.has(entry) && !this.runsDue) this.fireBy(dueMs);
+        if (isCancelled) return;
+        this.move(entry, dueMs);
+        if (!this.runsDue) this.fireBy(dueMs);
       },
       cancel: () => {
-        this.entries.delete(entry);
-        if (this.earliestMs === Number.POSITIVE_INFINITY) this.stopTimer();
+        isCancelled = true;
+        this.move(entry, Number.POSITIVE_INFINITY);
+        if (this.entries.size === 0) this.stopTimer();
       },
     };
+  }
+
+  private move(entry: Entry, dueMs: number): void {
+    if (dueMs === Number.POSITIVE_INFINITY) this.entries.delete(entry);
+    else if (entry.dueMs === Number.POSITIVE_INFINITY) this.entries.add(entry);
+    entry.dueMs = dueMs;
   }
 
   private get earliestMs(): number {
@@ -80,9 +89,10 @@ export class Deadlines {
   private runDue(): void {
     const nowMs = this.clock.nowMs();
     this.runsDue = true;
-    for (const entry of this.entries) {
+    // A copy: one that sets itself anew is not met again.
+    for (const entry of [...this.entries]) {
       if (entry.dueMs > nowMs) continue;
-      entry.dueMs = Number.POSITIVE_INFINITY;
+      this.move(entry, Number.POSITIVE_INFINITY);
       entry.onDue();
     }
     this.runsDue = false;
