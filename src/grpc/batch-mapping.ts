@@ -28,12 +28,12 @@ export interface BatchRequest extends proto.AppendRequest {
 export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
   const { stream, producer } = request;
   const content = contentFromProto(request);
-  const batch = { stream, content, conditions: conditionsFromProto(request.conditions) };
-  if (producer === undefined) return batch;
+  const conditions = conditionsFromProto(request.conditions);
+  if (producer === undefined) return { stream, content, conditions };
   const { incarnation, firstSentMsAgo } = producer;
   const stamp = stampFromProto(producer);
-  if (!isFirstOfUnnamed(stamp)) return { ...batch, stamp, incarnation };
-  return { ...batch, stamp, incarnation, firstSentAfterMs: firstSentAfter(firstSentMsAgo, arrival) };
+  const firstSentAfterMs = isFirstOfUnnamed(stamp) ? firstSentAfter(firstSentMsAgo, arrival) : undefined;
+  return { stream, content, conditions, stamp, incarnation, firstSentAfterMs };
 }
 
 /** Throws INVALID_ARGUMENT. */

@@ -184,7 +184,7 @@ export class MemberSession {
     if (batch !== undefined) countEvents(caller, batch.content);
     // It is appended to the group's stream, whichever the empty name stands for elsewhere.
     const taken = batch && intake.take(caller, { ...batch, stream: name }, stream);
-    const place = await seat.settle({ ...settlement, batch: taken && { ...taken, takenInBy: caller.via } });
+    const place = await seat.settle({ batch: taken && { takenInBy: caller.via, ...taken }, ...settlement });
     return taken && place && (await intake.receiptFor(stream, taken.body, place));
   }
 

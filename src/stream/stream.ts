@@ -189,7 +189,7 @@ export class Stream {
   /** Appends what has become of a group's events, with a batch or without one: both, or neither. */
   private settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
-    return this.append(batch.takenInBy ?? group.self, { ...batch, progress }, (command) => group.propose(command));
+    return this.append(batch.takenInBy ?? group.self, { progress, ...batch }, (command) => group.propose(command));
   }
 
   private async append(

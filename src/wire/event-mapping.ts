@@ -93,9 +93,9 @@ interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadL
   readonly deadLetters: readonly number[];
 }
 
-export function receiptToProto({ firstId, lastId, deadLetters, ...receipt }: EventReceipt): proto.Receipt {
-  const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
-  return { ...receipt, ...ids, deadLetters: [...deadLetters] };
+export function receiptToProto(receipt: EventReceipt): proto.Receipt {
+  const { firstId, lastId, deadLetters } = receipt;
+  return { ...receipt, firstId: formatEventId(firstId), lastId: formatEventId(lastId), deadLetters: [...deadLetters] };
 }
 
 /** A stamp on its way to another node; absent for a batch that has none. */
@@ -106,7 +106,7 @@ export function stampToProto(stamp: ProducerStamp): proto.ProducerStamp | undefi
 
 /** The inverse of {@link stampToProto}. Throws INVALID_ARGUMENT where a number is missing. */
 export function stampFromPeer(message: proto.ProducerStamp | undefined): ProducerStamp {
-  return message === undefined ? NO_PRODUCER : { ...stampFromProto(message), bornAfter: logIndex(message.bornAfter) };
+  return message === undefined ? NO_PRODUCER : { bornAfter: logIndex(message.bornAfter), ...stampFromProto(message) };
 }
 
 /** The stamp of a client's batch. Throws INVALID_ARGUMENT where a number is missing. */

@@ -41,16 +41,13 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
     case 'vote-response':
       return { $case: 'voteResponse', value: message };
     case 'append':
-      return { $case: 'append', value: { ...message, records: records.map(({ bytes }) => bytes) } };
+      return { $case: 'append', value: appendToWire(message, records) };
     case 'append-result':
       return { $case: 'appendResult', value: message };
     case 'heartbeat':
       return { $case: 'heartbeat', value: message };
     case 'heartbeat-result':
-      return {
-        $case: 'heartbeatResult',
-        value: { ...message, diskPressure: DISK_PRESSURES.indexOf(message.diskPressure) },
-      };
+      return { $case: 'heartbeatResult', value: heartbeatResultToWire(message) };
     case 'timeout-now':
       return { $case: 'timeoutNow', value: message };
     case 'read-index-request':
@@ -127,6 +124,15 @@ function fromWire(
 
 /** Their positions are the protocol's numbers. */
 const DISK_PRESSURES: readonly HeartbeatResult['diskPressure'][] = [undefined, 'low', 'full'];
+
+function heartbeatResultToWire({ term, round, quiesced, diskPressure }: HeartbeatResult): proto.HeartbeatResult {
+  return { term, round, quiesced, diskPressure: DISK_PRESSURES.indexOf(diskPressure) };
+}
+
+function appendToWire(append: Append, records: readonly LogRecord[]): proto.Append {
+  const { term, previousIndex, previousTerm, commitIndex } = append;
+  return { term, previousIndex, previousTerm, commitIndex, records: records.map(({ bytes }) => bytes) };
+}
 
 function appendFromWire(wire: proto.Append, records: readonly LogRecord[]): Append {
   return {

@@ -250,7 +250,7 @@ function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], 
       continue;
     }
     const { actor, stamp, body, check, progress } = command;
-    if (progress !== undefined) offset = writeProgress(payload, offset, progress, { ...place, actor });
+    if (progress !== undefined) offset = writeProgress(payload, offset, progress, { actor, ...place });
     if (body.count === 0) continue;
     writeBatchHeader(payload, offset, {
       flags: check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG,
@@ -276,12 +276,12 @@ function writeProgress(
   { actor, firstCounter, timestampMs }: RecordPlace & { readonly actor: ActorId },
 ): number {
   writeBatchHeader(target, offset, {
-    ...NO_PRODUCER,
     flags: PROGRESS_FLAG,
     actor,
     count: 0,
     baseCounter: firstCounter,
     timestampMs,
+    ...NO_PRODUCER,
     bodyLength: payload.byteLength,
     bodyChecksum: 0,
   });

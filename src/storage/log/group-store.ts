@@ -238,6 +238,6 @@ export class GroupStore implements StreamLog {
   private markerAt(place: LogPlace): Marker {
     assert(!this.isHolding, 'the marker says nothing of records that are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
-    return { ...placeOf(place), commitIndex, beginIndex: this.begin, lastSequence: this.log.lastSequence };
+    return { commitIndex, beginIndex: this.begin, lastSequence: this.log.lastSequence, ...placeOf(place) };
   }
 }

@@ -65,8 +65,14 @@ export function mergeByGroup(requests: readonly PersistRequest[]): Map<GroupId, 
   for (const request of requests) {
     let write = merged.get(request.group);
     if (write === undefined) {
-      const nothing = { snapshot: undefined, truncateAfter: undefined, hardState: undefined, cutThrough: undefined };
-      write = { ...nothing, records: [], checkpoints: [] };
+      write = {
+        snapshot: undefined,
+        truncateAfter: undefined,
+        records: [],
+        hardState: undefined,
+        cutThrough: undefined,
+        checkpoints: [],
+      };
       merged.set(request.group, write);
     }
     addTo(write, request);
