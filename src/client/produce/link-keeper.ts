@@ -94,6 +94,9 @@ export class LinkKeeper {
     this.answerTimeout.answered();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
+    // No node names the same leader twice: one that was avoided is followed when its time is over.
+    const { leader, open } = this;
+    if (leader !== undefined && open !== undefined && open.address !== leader) void this.follow(leader);
   }
 
   /** Sends nothing more on a link whose node refused; `changeOver` follows once what is in flight is answered. */

@@ -190,3 +190,24 @@ test('the leader changes while the link to it opens: the next one is followed', 
   assert.equal((await scene.stands()).closed, true);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
+
+test('a leader that was silent is followed again in time, though no node names it anew', async (context) => {
+  let nowMs = 0;
+  context.mock.method(performance, 'now', () => nowMs);
+  const scene = new Scene(context, 'a:1', 'b:1');
+  const first = await scene.opened();
+  scene.keeper.leaderKnown(first, 'a:1');
+  scene.keeper.silent(first);
+  scene.keeper.lost(first, new FlotillaError('OUTCOME_UNKNOWN', 'no answer'));
+  scene.tick(LIMITS.clientBackoffMaxMs);
+  scene.keeper.leaderKnown(await scene.stands(), 'a:1');
+  scene.keeper.succeeded();
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1']);
+  nowMs += 10_000;
+  scene.keeper.succeeded();
+  const back = await scene.stands();
+  scene.keeper.succeeded();
+  scene.keeper.changeOver();
+  assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1']);
+  assert.equal(scene.keeper.open, back);
+});
