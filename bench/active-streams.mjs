@@ -1,7 +1,8 @@
 // Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
-// Three nodes on loopback. So many streams take events at the same time, each from a client of its own, in turn with
-// one stream that takes the same load: batches of 64 KiB, and 2,000 single events in flight. Prints one JSON object
-// for each pair: events a second of all streams together, the ratio to the one stream, and the nodes' processor time.
+// Three nodes on loopback. So many streams take events at the same time, each by a client of its own, in turn with
+// one stream that takes the same load: 32 batches of 64 KiB in flight, and 2,000 single events. Each call goes to the
+// next stream. Prints one JSON object for each pair: events a second of all streams together, the ratio to the one
+// stream, and the nodes' processor time.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
@@ -11,22 +12,22 @@ const SECONDS = Number(process.env.BENCH_SECONDS ?? 5);
 const PAIRS = Number(process.env.BENCH_PAIRS ?? 3);
 const EVENT = { namespace: '/s/a', data: Buffer.alloc(128, 65) };
 
-/** Each stream has at least one call in flight. */
 const LOADS = {
   'single events': { events: [EVENT], inFlight: 2000 },
-  'batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 8 },
+  'batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 32 },
 };
 
 async function measure({ children }, clients, { events, inFlight }) {
   const [startMs, startUs] = [performance.now(), processorTimeUs(children)];
   let count = 0;
-  const work = async (_, n) => {
+  let calls = 0;
+  const work = async () => {
     while (performance.now() - startMs < SECONDS * 1000) {
-      await clients[n % clients.length].append(events);
+      await clients[calls++ % clients.length].append(events);
       count += events.length;
     }
   };
-  await Promise.all(Array.from({ length: Math.max(inFlight, clients.length) }, work));
+  await Promise.all(Array.from({ length: inFlight }, work));
   return {
     perSecond: Math.round((1000 * count) / (performance.now() - startMs)),
     nodeUsPerEvent: Number(((processorTimeUs(children) - startUs) / count).toFixed(1)),
@@ -42,6 +43,8 @@ try {
       const names = Array.from({ length: Math.min(20, streams - clients.length) }, (_, n) => `s${clients.length + n}`);
       await Promise.all(names.map((name) => alone.createStream(name)));
       clients.push(...names.map((stream) => new FlotillaClient({ hosts: cluster.hosts, stream })));
+      // They connect a few at a time, as the programs of a real installation would.
+      await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }
     // The first pair warms up.
     for (const [name, load] of Object.entries(LOADS))

@@ -3,7 +3,7 @@
 // million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
 // on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a
 // second, latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a
-// line. It waits until the nodes have indexed the log, which takes them a quarter of an hour on two cores.
+// line. It waits until the nodes have indexed the log, which takes them some minutes on two cores.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
@@ -15,6 +15,8 @@ const NAMESPACES = EVENTS / 10;
 const BATCH_EVENTS = 4000;
 const IN_FLIGHT = [1, 16, 64];
 const SLICE_MS = 1000;
+/** These are not counted: V8 takes some thousand entries of the log to compile what deals with them. */
+const WARM_UP_ROUNDS = 8;
 /** Nodes that take no more of the processors in five seconds have nothing to do. */
 const IDLE_US = 400_000;
 const data = Buffer.alloc(128, 65);
@@ -71,10 +73,9 @@ async function slice(client, children, isConditional, inFlight) {
 
 async function compare(client, children, inFlight) {
   const measured = { plain: [], conditional: [] };
-  for (let round = -1; round < rounds; round++)
+  for (let round = -WARM_UP_ROUNDS; round < rounds; round++)
     for (const kind of round % 2 === 0 ? ['plain', 'conditional'] : ['conditional', 'plain']) {
       const figures = await slice(client, children, kind === 'conditional', inFlight);
-      // V8 compiles in the first round what the others run.
       if (round >= 0) measured[kind].push(figures);
     }
   const median = (slices, figureOf) => Number(quantile(slices.map(figureOf), 0.5).toFixed(2));

@@ -16,8 +16,8 @@ const POSITIONS = Array.from({ length: Number(process.argv[3] ?? 3) }, (_, posit
 const SECONDS = Number(process.env.BENCH_SECONDS ?? 30);
 const PORT_BASE = Number(process.env.BENCH_PORT ?? 7400);
 const CREATED_AT_ONCE = 8;
-/** Compilers, garbage collectors and the comparison of clocks come to rest. */
-const SETTLE_MS = 15_000;
+/** Compilers come to rest, and a node collects the garbage of a burst, for the last time 40 s after it. */
+const SETTLE_MS = 60_000;
 const POLL_MS = 50;
 const SETTLED_WITHIN_MS = 180_000;
 
