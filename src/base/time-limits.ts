@@ -45,8 +45,10 @@ export const TIME_LIMITS = {
   retentionAgeMs: 600_000,
   /** For how long a node relies on what another one has said of a stream's leader. */
   leaderKnownMs: 500,
-  /** How often a node looks for members that are not where they were. */
+  /** How often a node looks for members that are not where they were … */
   memberSearchMs: 500,
+  /** … and, while it misses none, whether it does. */
+  memberCheckMs: 3000,
   /** How soon a leader tries again to bring the cluster's state or a configuration in line with the members. */
   memberRetryMs: 100,
   /** How often a leader looks whether the member that is to lead a stream can do so … */

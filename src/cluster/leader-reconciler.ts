@@ -29,7 +29,7 @@ export class LeaderReconciler extends ReconcilingLoop {
 
   /** Looks again whenever this node has come to lead the group. */
   async follow(group: StreamGroup): Promise<void> {
-    for (; !this.ended.aborted; await group.roleChanged()) if (group.role === 'leader') this.check();
+    for (; !this.ended.aborted; await group.roleChanged()) if (group.role === 'leader') this.checkLater();
   }
 
   /** Nobody tells when another member is there again and has caught up. */

@@ -84,6 +84,11 @@ export abstract class ReconcilingLoop {
     this.running ??= this.run();
   }
 
+  /** The same, where there is no hurry: many such calls lead to one look. */
+  protected checkLater(): void {
+    if (this.retry === undefined) this.planRetry();
+  }
+
   /** Resolves when what there was to do is done, or waits for another attempt. */
   async idle(): Promise<void> {
     await this.running;
@@ -118,7 +123,11 @@ export abstract class ReconcilingLoop {
 
   private planRetry(): void {
     this.retry?.cancel();
-    if (!this.ended.aborted) this.retry = this.loop.clock.after(this.retryMs, () => this.check());
+    if (this.ended.aborted) return;
+    this.retry = this.loop.clock.after(this.retryMs, () => {
+      this.retry = undefined;
+      this.check();
+    });
   }
 }
 

@@ -33,18 +33,21 @@ export class ClockWatch {
     return this.findings().map(({ text }) => text);
   }
 
-  check(): void {
+  /** Returns whether something is wrong with the clocks, or was the last time. */
+  check(): boolean {
     const { logger } = this.options;
     const findings = this.findings();
     for (const { subject, text } of findings) if (!this.told.has(subject)) logger?.warn({}, text);
     if (this.told.size > 0 && findings.length === 0) logger?.info({}, 'the clocks that were wrong agree again');
+    const isOrWasWrong = findings.length + this.told.size > 0;
     this.told = new Set(findings.map(({ subject }) => subject));
+    return isOrWasWrong;
   }
 
   private findings(): Finding[] {
     const findings: Finding[] = [];
     // All groups of a node have it from the same clocks: the first that complains speaks for all.
-    for (const group of this.options.groups()) {
+    for (const group of latestByVoters(this.options.groups())) {
       findings.push(...this.findingsOf(group));
       if (findings.length > 0) break;
     }
@@ -89,6 +92,16 @@ export class ClockWatch {
     }
     return findings;
   }
+}
+
+/** Of the groups that have the same voters, that with the latest log time: it finds all that the others would. */
+function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
+  const latest = new Map<string, Timed>();
+  for (const group of groups) {
+    const { voters } = group.time;
+    if (group.tail.timeMs > (latest.get(voters)?.tail.timeMs ?? -1)) latest.set(voters, group);
+  }
+  return latest.values();
 }
 
 /** Such as `12 s ahead`. */

@@ -79,9 +79,9 @@ export class GroupHost implements GroupsEvents {
       groups: () => this.groups.values(),
       logger: options.logger,
     });
-    this.clocks.listen(() => {
-      for (const group of this.groups.values()) group.onClocks();
-      this.clockWatch.check();
+    this.clocks.listen((isNewPeer) => {
+      // While all clocks agree no group has anything to do, and a thousand quiesced ones are left alone.
+      if (this.clockWatch.check() || isNewPeer) for (const group of this.groups.values()) group.onClocks();
     });
   }
 

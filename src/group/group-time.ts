@@ -53,6 +53,12 @@ export class GroupTime {
     return this.options.clocks.toleranceMs;
   }
 
+  /** Groups of a node that have the same text here have the same time. */
+  get voters(): string {
+    const { voters, outgoing } = this.options.core.configuration;
+    return `${voters} ${outgoing}`;
+  }
+
   /** Undefined where fewer than a majority of the voters were measured lately. */
   now(): ClockReading | undefined {
     const { voters, outgoing } = this.options.core.configuration;

@@ -47,7 +47,7 @@ export class PeerClocks {
     readonly ask: (peer: ActorId, question: ClockMessage) => void;
   };
   private readonly deadline: Deadline;
-  private listener: () => void = () => undefined;
+  private listener: (isNewPeer: boolean) => void = () => undefined;
   private toldMs = Number.NEGATIVE_INFINITY;
   private readonly peers = new Map<ActorId, Peer>();
   private lastQuestion: number;
@@ -68,7 +68,7 @@ export class PeerClocks {
    * Calls `listener` when a peer is measured that was not before, and else only as often as answers grow old: it looks
    * at all groups. There is one listener.
    */
-  listen(listener: () => void): void {
+  listen(listener: (isNewPeer: boolean) => void): void {
     this.listener = listener;
   }
 
@@ -108,7 +108,7 @@ export class PeerClocks {
     const wasUnknown = this.readingOf(from) === undefined;
     // A clock is read in whole milliseconds.
     peer.measured = { utcMs: utcMs + halfMs, atMs, errorMs: halfMs * (1 + 2 * this.options.checks.driftRate) + 1 };
-    if (wasUnknown) this.tell();
+    if (wasUnknown) this.tell(true);
   }
 
   /** How a peer's clock stands now; undefined where it was not measured lately. */
@@ -155,12 +155,12 @@ export class PeerClocks {
     this.steadyMs();
     for (const [actor, peer] of this.peers) this.ask(actor, peer);
     this.plan();
-    if (this.options.clock.nowMs() - this.toldMs >= this.options.checks.readingMs) this.tell();
+    if (this.options.clock.nowMs() - this.toldMs >= this.options.checks.readingMs) this.tell(false);
   }
 
-  private tell(): void {
+  private tell(isNewPeer: boolean): void {
     this.toldMs = this.options.clock.nowMs();
-    this.listener();
+    this.listener(isNewPeer);
   }
 
   private ask(actor: ActorId, { asked }: Peer): void {

@@ -181,7 +181,8 @@ export class PeerDiscovery {
   }
 
   start(): void {
-    this.timer = this.options.clock.after(LIMITS.memberSearchMs, () => void this.searchOn());
+    const pauseMs = this.options.missing().length > 0 ? LIMITS.memberSearchMs : LIMITS.memberCheckMs;
+    this.timer = this.options.clock.after(pauseMs, () => void this.searchOn());
   }
 
   stop(): void {

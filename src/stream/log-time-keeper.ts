@@ -18,7 +18,7 @@ export class LogTimeKeeper {
     this.options = options;
   }
 
-  /** Looks whether log time is ahead; called whenever the clocks of the nodes were compared. */
+  /** Looks whether log time is ahead; called whenever the nodes' clocks were compared and something is amiss. */
   check(): void {
     const { group, clock } = this.options;
     const nowMs = clock.nowMs();

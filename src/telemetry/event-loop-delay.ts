@@ -5,23 +5,24 @@ import { createHistogram } from 'node:perf_hooks';
  */
 const WINDOW_MS = 10_000;
 
-/**
- * How often the loop is looked at: what held it up for less may not be seen. Each look wakes the process, which an idle
- * node pays for.
- */
+/** How often the loop is looked at: what held it up for less may not be seen. */
 const LOOK_MS = 100;
+
+/** Each look wakes the process: one that takes less than this share of a processor is looked at less often. */
+const IDLE_SHARE = 0.05;
+const IDLE_LOOK_MS = 500;
 
 /** How late the event loop runs its timers: a node that is late with its heartbeats loses its leadership. */
 export class EventLoopMonitor {
   private readonly histogram = createHistogram();
-  private readonly timer: NodeJS.Timeout;
+  private timer: NodeJS.Timeout;
   private windowStartMs = performance.now();
   private longestStallMs = 0;
   private lookedMs = performance.now();
-  private cpu = process.cpuUsage();
+  private processorMs = processorMs();
 
   constructor() {
-    this.timer = setInterval(() => this.look(), LOOK_MS).unref();
+    this.timer = this.lookAfter(LOOK_MS);
   }
 
   /** Of the delays in the latest window, and the longest stall since the process started. */
@@ -41,7 +42,11 @@ export class EventLoopMonitor {
   }
 
   close(): void {
-    clearInterval(this.timer);
+    clearTimeout(this.timer);
+  }
+
+  private lookAfter(pauseMs: number): NodeJS.Timeout {
+    return setTimeout(() => this.look(pauseMs), pauseMs).unref();
   }
 
   /**
@@ -49,14 +54,20 @@ export class EventLoopMonitor {
    * machine gave the process no processor does not count: of each delay counts what the process was at work for
    * meanwhile.
    */
-  private look(): void {
+  private look(pauseMs: number): void {
     const nowMs = performance.now();
-    const lateMs = nowMs - this.lookedMs - LOOK_MS;
+    const lateMs = nowMs - this.lookedMs - pauseMs;
     // In microseconds; a histogram takes no zero.
     this.histogram.record(Math.max(1, Math.round(lateMs * 1000)));
-    const { user, system } = process.cpuUsage(this.cpu);
-    this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, (user + system) / 1000));
+    const workedMs = processorMs() - this.processorMs;
+    this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, workedMs));
     this.lookedMs = nowMs;
-    this.cpu = process.cpuUsage();
+    this.processorMs += workedMs;
+    this.timer = this.lookAfter(workedMs < IDLE_SHARE * pauseMs ? IDLE_LOOK_MS : LOOK_MS);
   }
+}
+
+function processorMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
 }

@@ -358,7 +358,8 @@ function processMetrics({ counter, gauge }: Instruments) {
     ),
     eventLoopDelayMax: gauge(
       'flotilla_event_loop_delay_max_seconds',
-      'Longest delay of the event loop over the last ten seconds or more.',
+      'Longest delay of the event loop over the last ten seconds or more. It is sampled every 100 ms, on an idle ' +
+        'node every 500 ms.',
     ),
     eventLoopStallMax: gauge(
       'flotilla_event_loop_stall_max_seconds',

@@ -25,6 +25,10 @@ export interface SpaceGuardOptions {
 /** Space counts as enough again when there is this much more than what was too little: a node must not waver. */
 const RELIEF = 1.25;
 
+/** The file system is asked again before a program that writes 4 GB a second has used up what is to spare. */
+const FILLING_BYTES_PER_MS = 4_000_000;
+const LONGEST_PAUSE_MS = 5000;
+
 /**
  * Watches how much space the disk has left, so that a node stops taking events before a write fails, which would end
  * it. The file system is asked now and then; in between, what has been taken in since counts as gone.
@@ -114,9 +118,15 @@ export class SpaceGuard {
     this.checking ??= this.look().finally(() => {
       this.checking = undefined;
       this.timer?.cancel();
-      if (!this.stopped) this.timer = this.options.clock.after(LIMITS.spaceCheckMs, () => void this.check());
+      if (!this.stopped) this.timer = this.options.clock.after(this.pauseMs, () => void this.check());
     });
     return this.checking;
+  }
+
+  /** Other programs may fill the disk; each look wakes an idle node. */
+  private get pauseMs(): number {
+    const fillingMs = (this.freeBytes - this.threshold) / FILLING_BYTES_PER_MS;
+    return Math.min(Math.max(LIMITS.spaceCheckMs, fillingMs), LONGEST_PAUSE_MS);
   }
 
   private async look(): Promise<void> {

@@ -100,3 +100,13 @@ test('what a start was given of the ballast is not for events, and comes back wh
   await until('the ballast is whole', () => ballast.missingBytes === 0);
   assert.equal(guard.pressure, 'ok');
 });
+
+test('a disk with gigabytes to spare is measured less often, and one without them as often as before', async (t) => {
+  const { guard, disk, look } = await guarded(t, 100_000 * MiB);
+  assert.equal(guard['pauseMs'], 5000);
+  disk.freeBytes = 1000 * MiB;
+  await guard['check']();
+  disk.freeBytes = 8 * MiB;
+  await look();
+  assert.equal(guard.pressure, 'low');
+});
