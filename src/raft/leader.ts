@@ -16,7 +16,7 @@ import { Progress } from './progress.js';
 import {
   asksToQuiesce,
   considerQuiescing,
-  followerQuiesced,
+  followerAnswered,
   nextHeartbeatMs,
   quiesceOnceAgreed,
   wakeLeader,
@@ -253,7 +253,7 @@ export function handleHeartbeatResult(
   progress.giveUpSnapshot(server.nowMs - server.settings.electionTimeoutMs);
   if (progress.owesAnswer(server.nowMs - server.settings.heartbeatIntervalMs)) askWhatArrived(server, from, progress);
   confirmReads(server, role);
-  if (message.quiesced) followerQuiesced(server, role, from, message.round);
+  followerAnswered(server, role, from, message);
 }
 
 /**

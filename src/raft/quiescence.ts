@@ -1,6 +1,6 @@
 import type { ActorId } from '../base/index.js';
 import { isJoint, isVoter, membersOf } from './configuration.js';
-import type { Heartbeat, Message } from './messages.js';
+import type { Heartbeat, HeartbeatResult, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { isQuorum } from './quorum.js';
 import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
@@ -44,9 +44,13 @@ export function asksToQuiesce(role: LeaderRole): boolean {
 }
 
 /** A follower has quiesced, as this round asked it to. */
-export function followerQuiesced(server: ServerState, role: LeaderRole, follower: ActorId, round: number): void {
-  if (role.quiescence.name !== 'asking' || role.quiescence.round !== round) return;
-  role.quiescence.agreed.add(follower);
+/** A follower may agree to quiesce; one that has, and then wishes to hear the leader, takes that back. */
+export function followerAnswered(server: ServerState, role: LeaderRole, from: ActorId, answer: HeartbeatResult): void {
+  const { quiescence } = role;
+  if (quiescence.name !== 'asking') return;
+  if (!answer.quiesced && answer.round === 0) quiescence.agreed.delete(from);
+  if (!answer.quiesced || answer.round !== quiescence.round) return;
+  quiescence.agreed.add(from);
   quiesceOnceAgreed(server, role);
 }
 

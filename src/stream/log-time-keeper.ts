@@ -1,4 +1,4 @@
-import { FlotillaError } from '../base/index.js';
+import { FlotillaError, type Term } from '../base/index.js';
 import { trustMs } from '../group/index.js';
 import { logTimeCommand } from '../machine/stream/index.js';
 import type { StreamOptions } from './stream-group.js';
@@ -10,8 +10,8 @@ import type { StreamOptions } from './stream-group.js';
  */
 export class LogTimeKeeper {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'onFatal'>;
-  /** Monotonic: since when log time has been found to be ahead. */
-  private aheadSinceMs: number | undefined;
+  /** Since when log time has been found to be ahead, monotonic; a node that did not lead meanwhile has not looked. */
+  private ahead: { readonly term: Term; readonly sinceMs: number } | undefined;
   private isProposing = false;
 
   constructor(options: LogTimeKeeper['options']) {
@@ -24,11 +24,11 @@ export class LogTimeKeeper {
     const nowMs = clock.nowMs();
     const latestMs = group.leadsWithCertainty ? group.time.now()?.latestMs : undefined;
     if (latestMs === undefined || group.tail.timeMs <= latestMs + group.time.toleranceMs) {
-      this.aheadSinceMs = undefined;
+      this.ahead = undefined;
       return;
     }
-    this.aheadSinceMs ??= nowMs;
-    if (this.isProposing || nowMs - this.aheadSinceMs < trustMs(group.state.machine.settings?.maxAgeMs)) return;
+    if (this.ahead?.term !== group.term) this.ahead = { term: group.term, sinceMs: nowMs };
+    if (this.isProposing || nowMs - this.ahead.sinceMs < trustMs(group.state.machine.settings?.maxAgeMs)) return;
     void this.setBack(Math.ceil(latestMs));
   }
 

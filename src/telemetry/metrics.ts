@@ -364,7 +364,7 @@ function processMetrics({ counter, gauge }: Instruments) {
     eventLoopStallMax: gauge(
       'flotilla_event_loop_stall_max_seconds',
       'Longest time since the start for which the event loop stood still while the process was at work: what ' +
-        'waits for the processor does not count.',
+        'waits for the processor does not count. It is sampled as the delay is.',
     ),
     logLinesDropped: counter('flotilla_log_lines_dropped_total', 'Log lines lost because they could not be written.'),
   };

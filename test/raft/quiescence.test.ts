@@ -231,3 +231,14 @@ test('a follower does not miss a leader that proposes nothing of what it has for
   assert.equal(cluster.node(2).campaigns, campaigns);
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
+
+test('a leader does not quiesce on the word of a follower that has woken since', () => {
+  const cluster = led();
+  cluster.tick(100, 1);
+  cluster.deliver();
+  cluster.node(2).core.expectLeader(cluster.nowMs);
+  cluster.tick(0, 2);
+  cluster.deliver(2, 1);
+  cluster.deliver(3, 1);
+  assert.deepEqual(quiescedNodes(cluster), [3]);
+});

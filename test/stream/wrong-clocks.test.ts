@@ -1,7 +1,7 @@
 /** What a leader gives up, stamps and sets right where clocks are days off. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
+import { actorId, LIMITS } from '../../src/base/index.js';
 import { batchesOf, type LogRecord } from '../../src/wire/index.js';
 import { batch, TestCluster } from '../support/test-cluster.js';
 
@@ -121,6 +121,25 @@ test('clocks that are behind for a while do not set log time back, and make noth
   for (const actor of [1, 2, 3]) setClock(cluster, actor, 0);
   await cluster.advance(5000);
   assert.deepEqual(firsts(cluster), [1, 1, 1]);
+});
+
+test('a node that leads again begins anew to count how long log time is ahead', async () => {
+  const cluster = await filled();
+  const runWith = async (offsetMs: number, ms: number): Promise<void> => {
+    for (const actor of [1, 2, 3]) setClock(cluster, actor, offsetMs);
+    await cluster.advance(ms);
+  };
+  const handOver = async (from: number, to: number): Promise<void> => {
+    const handed = cluster.stream(from).group.handOver(1000, actorId(to));
+    await cluster.commitIsKnown();
+    assert.ok(await handed);
+  };
+  await runWith(-30 * DAY_MS, 25_000);
+  await handOver(1, 2);
+  await runWith(0, 2 * MAX_AGE_MS);
+  await handOver(2, 1);
+  await runWith(-30 * DAY_MS, 25_000);
+  assert.ok(cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS);
 });
 
 test('one time that lies weeks ahead makes no producer forgotten', async () => {

@@ -196,9 +196,10 @@ describe('event-loop delay', () => {
     const monitor = new EventLoopMonitor();
     try {
       // Some quiet samples first: the median is that of a node that is not stalled.
-      const untilMs = performance.now() + 1000;
+      const untilMs = performance.now() + 2000;
       while (performance.now() < untilMs) await new Promise((resolve) => setTimeout(resolve, 5));
-      const stallEndsMs = performance.now() + 200;
+      // An idle process is looked at every 500 ms.
+      const stallEndsMs = performance.now() + 700;
       while (performance.now() < stallEndsMs);
       let read = monitor.read();
       for (let tries = 0; tries < 100 && read.maxSeconds < 0.05; tries++) {

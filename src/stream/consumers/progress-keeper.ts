@@ -40,7 +40,7 @@ export class ProgressKeeper {
   private readonly term: Term;
   private readonly append: AppendProgress;
   /** What was read and is not settled, nor about to be: ascending, and apart. */
-  private open: readonly CounterRange[] = [];
+  private open: CounterRange[] = [];
   /** So many events are not settled, those that were parked and came again included. */
   openCount = 0;
   /** Everything that concerns the group is known up to this counter. */
@@ -73,7 +73,9 @@ export class ProgressKeeper {
 
   /** The group has read on. */
   read(events: readonly OpenEvent[], through: number, skipped: number): void {
-    this.opened(rangesOf(events), events.length);
+    // They lie behind all others, of which there may be thousands.
+    this.open.push(...joined([...this.open.splice(-1), ...rangesOf(events)]));
+    this.openCount += events.length;
     this.known = through;
     this.skipped += skipped;
   }
@@ -118,7 +120,8 @@ export class ProgressKeeper {
         for (const { resolve } of written) resolve();
       } catch (error) {
         // Nothing of it is in the log: what is written next must not go past these events.
-        this.opened(settled, count);
+        this.open = joined([...this.open, ...settled]);
+        this.openCount += count;
         this.skipped += skipped;
         for (const { reject } of written) reject(error);
       }
@@ -131,13 +134,8 @@ export class ProgressKeeper {
     return (this.open[0]?.[0] ?? this.known + 1) - 1;
   }
 
-  private opened(ranges: readonly CounterRange[], count: number): void {
-    if (ranges.length > 0) this.open = joined([...this.open, ...ranges]);
-    this.openCount += count;
-  }
-
   private closed(ranges: readonly CounterRange[], count: number): void {
-    this.open = without(this.open, ranges);
+    this.open = [...without(this.open, ranges)];
     this.openCount -= count;
   }
 
