@@ -1,14 +1,5 @@
 import { randomInt } from 'node:crypto';
-import {
-  type ActorId,
-  FlotillaError,
-  type GroupId,
-  groupId,
-  LIMITS,
-  type Member,
-  present,
-  type Seat,
-} from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present, type Seat } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type RecoveredGroup, systemClock } from '../group/index.js';
@@ -64,11 +55,6 @@ export interface NodeParts {
   readonly security: NodeSecurity | undefined;
   /** What this node speaks. Default: `SPOKEN_VERSIONS`; tests make older nodes. */
   readonly versions?: VersionRange;
-  /**
-   * Groups that are made beside that of `default` when the cluster is founded; until streams can be created,
-   * measurements are all that needs them.
-   */
-  readonly furtherGroups?: number | undefined;
 }
 
 export interface ClusterMemberOptions extends Omit<NodeParts, 'versions' | 'security'> {
@@ -83,11 +69,7 @@ export interface ClusterMemberOptions extends Omit<NodeParts, 'versions' | 'secu
 }
 
 /** Makes the groups, then the node a member of its cluster, unless a start before this one has done so. */
-export async function joinCluster(
-  { storage, directory, furtherGroups = 0 }: NodeParts,
-  self: Member,
-  founded: Founded,
-): Promise<void> {
+export async function joinCluster({ storage, directory }: NodeParts, self: Member, founded: Founded): Promise<void> {
   const { clusterId, membership } = founded;
   if (directory.identity.clusterId !== undefined) return;
   const create = async (group: GroupId, name: string, machine: string): Promise<void> => {
@@ -95,8 +77,6 @@ export async function joinCluster(
   };
   await create(CLUSTER_GROUP, CLUSTER_GROUP_NAME, CLUSTER_KIND.name);
   await create(DEFAULT_GROUP, DEFAULT_STREAM, STREAM_KIND.name);
-  for (let further = 1; further <= furtherGroups; further++)
-    await create(groupId(DEFAULT_GROUP + further), `group ${DEFAULT_GROUP + further}`, STREAM_KIND.name);
   await directory.follow(clusterId, self, founded);
   await directory.joinCluster(clusterId);
 }

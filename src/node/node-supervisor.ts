@@ -28,8 +28,8 @@ export type RunningNode = Pick<
   'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
 >;
 
-/** What tests and measurements change of a node. */
-type Internals = Pick<NodeParts, 'versions' | 'furtherGroups'>;
+/** What tests change of a node. */
+type Internals = Pick<NodeParts, 'versions'>;
 
 /**
  * Starts a node. Resolves once it listens; forming the cluster, or finding its

@@ -23,7 +23,7 @@ async function replaceFour(cluster: Cluster): Promise<void> {
   await cluster.ready([four]);
   await until('actor 4 votes again', async () =>
     (await cluster.node(1).clusterStatus()).nodes.some(
-      ({ actorId, role }) => actorId === 4 && role !== proto.NodeRole.LEARNER,
+      ({ actorId, role }) => actorId === 4 && [proto.NodeRole.FOLLOWER, proto.NodeRole.LEADER].includes(role),
     ),
   );
 }
