@@ -58,6 +58,8 @@ export class OutboundStreams {
   private frame: proto.DeliverRequest[] = [];
   private frameBytes = 0;
   private queuedBytes = 0;
+  /** Frames that the connection has not taken yet. */
+  private unwritten = 0;
 
   constructor(address: string, hello: Hello, options: OutboundOptions) {
     this.options = options;
@@ -76,12 +78,12 @@ export class OutboundStreams {
     if (hello.link === 'bulk') this.forwarding = this.openForward(new CallerHandshake(hello, options.key, 'Forward'));
   }
 
-  /** Goes out with this turn of the event loop. False, and nothing sent, where too much waits for the connection. */
+  /** Goes out with the next frame. False, and nothing sent, where too much waits for the connection. */
   deliver(request: proto.DeliverRequest, bytes: number): boolean {
     if (this.queuedBytes > 0 && this.queuedBytes + bytes > this.options.queueBytes) return false;
     this.queuedBytes += bytes;
     if (this.frameBytes + bytes > LIMITS.appendMessageBytes) this.sendFrame();
-    if (this.frame.length === 0) nextTick(() => this.sendFrame());
+    if (this.frame.length === 0) nextTick(() => this.sendUnlessWriting());
     this.frame.push(request);
     this.frameBytes += bytes;
     return true;
@@ -159,17 +161,24 @@ export class OutboundStreams {
   }
 
   /**
-   * What is said within a turn of the event loop travels as one frame: a message alone costs as much as a hundred
-   * together. Nothing waits longer than the turn.
+   * A message alone costs as much as a hundred together, and grpc-js writes one at a time, each in a turn of the event
+   * loop. So all that comes up during a write shares the next frame: a busy node makes many more messages than turns.
    */
+  private sendUnlessWriting(): void {
+    if (this.unwritten === 0) this.sendFrame();
+  }
+
   private sendFrame(): void {
     if (this.frame.length === 0) return;
     const { frame, frameBytes } = this;
     this.frame = [];
     this.frameBytes = 0;
+    this.unwritten++;
     // Bounded by queueBytes; whether the stream wants a pause does not matter here.
     void this.delivering.send(frameOf(frame), () => {
       this.queuedBytes -= frameBytes;
+      this.unwritten--;
+      this.sendUnlessWriting();
     });
   }
 

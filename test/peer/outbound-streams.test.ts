@@ -186,6 +186,24 @@ test('messages of one turn travel in one frame, in their order, those of the nex
   assert.ok(frames > before);
 });
 
+test('messages that come up while a frame is being written share the next one', async (context) => {
+  let frames = 0;
+  const { a, b, two } = await pair(context, {
+    onHeard: () => {
+      frames++;
+    },
+  });
+  frames = 0;
+  // As a busy node does: each message comes of another callback, and no write ends between them.
+  for (let round = 1; round <= 200; round++) {
+    assert.ok(a.links.send(two.actor, GROUP, heartbeat(round), []));
+    await new Promise((resolve) => process.nextTick(resolve));
+  }
+  const arrived = (): number => b.received.filter(({ message }) => message.type === 'heartbeat').length;
+  await until(() => arrived() === 200, 'everything has arrived');
+  assert.ok(frames <= 3, `${frames} frames`);
+});
+
 test('a node heartbeat says that the node is up, and nothing else', async (context) => {
   const heard: number[] = [];
   const { a, b, one, two } = await pair(context, { onHeard: (from) => void heard.push(from) });
