@@ -303,6 +303,11 @@ export const LIMITS = {
   /** The journal is drained when its records take so much memory, and by so many groups beside each write. */
   journalBytes: 16 * MiB,
   groupsFlushedAtOnce: 8,
+  /** The open segments of all groups hold as much in LevelDB's memory as so many full ones. */
+  bufferedSegments: 8,
+  /** A node with more groups than this awake sends only so many heartbeats of each in an election time-out. */
+  awakeGroups: 32,
+  leastHeartbeatsPerTimeout: 5,
   /** Calls of persist that may wait behind the one under way. */
   pendingPersists: 65536,
   /** What stands before a log's begin, as it is sent to a follower that lacks it … */

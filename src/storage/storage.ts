@@ -107,7 +107,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       segmentBytes,
       machines,
       tombstones: new Tombstones(disk, directory.groupsPath),
-      openDatabases: new OpenDatabaseCache(clock, fail),
+      openDatabases: new OpenDatabaseCache(clock, fail, segmentBytes),
       nameFilters,
       jointFilters: new ByteBudget(LIMITS.nameFilterBytes / 2, nameFilters),
       indexer: indexing ? this.indexer : undefined,
@@ -115,8 +115,9 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       onFailure: fail,
     };
     const { stores, indexer } = this;
+    const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
-    this.writer = new Writer({ ...writing, onWrite: () => indexer.noteUse() });
+    this.writer = new Writer({ ...writing, writeBuffers, onWrite: () => indexer.noteUse() });
     this.scrubber = new Scrubber({ clock, observer, logs: () => [...this.stores.values()].map(({ log }) => log) });
   }
 

@@ -201,8 +201,10 @@ const NO_KEY = new Uint8Array(9).fill(0xff);
 
 /** Big-endian, so that LevelDB's order of keys is the order of indexes. */
 function keyOf(index: number): Uint8Array {
-  const key = new Uint8Array(8);
-  new DataView(key.buffer).setBigUint64(0, BigInt(index));
+  // From Node's pool: a small array of its own is moved out of V8's heap when LevelDB looks at it.
+  const key = Buffer.allocUnsafe(8);
+  key.writeUInt32BE(Math.floor(index / 2 ** 32), 0);
+  key.writeUInt32BE(index % 2 ** 32, 4);
   return key;
 }
 

@@ -56,28 +56,31 @@ export interface GroupWrite {
 }
 
 /**
- * One write per group that does what these requests do one after another:
+ * One write per group that does what the requests of these calls do one after another:
  * records that a later request truncates are never written, and of several hard
  * states the last one is.
  */
-export function mergeByGroup(requests: readonly PersistRequest[]): Map<GroupId, GroupWrite> {
+export function mergeByGroup(calls: readonly Pick<WaitingWrite, 'requests'>[]): Map<GroupId, GroupWrite> {
   const merged = new Map<GroupId, GroupWrite>();
-  for (const request of requests) {
-    let write = merged.get(request.group);
-    if (write === undefined) {
-      write = {
-        snapshot: undefined,
-        truncateAfter: undefined,
-        records: [],
-        hardState: undefined,
-        cutThrough: undefined,
-        checkpoints: [],
-      };
+  for (const { requests } of calls) {
+    for (const request of requests) {
+      const write = merged.get(request.group) ?? emptyWrite();
       merged.set(request.group, write);
+      addTo(write, request);
     }
-    addTo(write, request);
   }
   return merged;
+}
+
+function emptyWrite(): GroupWrite {
+  return {
+    snapshot: undefined,
+    truncateAfter: undefined,
+    records: [],
+    hardState: undefined,
+    cutThrough: undefined,
+    checkpoints: [],
+  };
 }
 
 function addTo(

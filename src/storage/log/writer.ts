@@ -1,12 +1,14 @@
 import { assert, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
 import type { PersistRequest } from '../../group/index.js';
+import type { WriteBuffers } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
-import { Journal, type JournalOptions } from './journal.js';
+import { Journal, type JournalOptions, type StoreWrite } from './journal.js';
 import { bytesOf, mergeByGroup, type WaitingWrite, WriteQueue } from './write-queue.js';
 
 export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
   /** The groups that are written to. One that is dismissed is taken out of it. */
   readonly stores: Map<GroupId, GroupStore>;
+  readonly writeBuffers: WriteBuffers;
   readonly onWrite: () => void;
 }
 
@@ -96,11 +98,12 @@ export class Writer {
   private async write(calls: readonly WaitingWrite[]): Promise<void> {
     if (this.failure !== undefined) return;
     this.options.onWrite();
-    const writes = [...mergeByGroup(calls.flatMap(({ requests }) => requests))].map(([group, write]) => {
+    const writes: StoreWrite[] = [];
+    for (const [group, write] of mergeByGroup(calls)) {
       const store = this.options.stores.get(group);
       if (store === undefined) throw notStored(group);
-      return { group, store, write };
-    });
+      writes.push({ group, store, write });
+    }
     await this.journal.write(writes);
     for (const { bytes } of calls) this.bytesWritten += bytes;
     // A marker may have failed beside this write.
@@ -108,6 +111,9 @@ export class Writer {
     for (const call of calls) call.resolve();
     for (const { store } of writes) await store.log.rollIfFull();
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
+    const { writeBuffers, isDiskOk } = this.options;
+    // A table that finds no space would end all writes to its database.
+    if (writeBuffers.isFull && isDiskOk()) await writeBuffers.relieve();
   }
 }
 

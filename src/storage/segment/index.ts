@@ -9,3 +9,4 @@ export {
   UNOBSERVED,
 } from './segment-database.js';
 export * from './segment-files.js';
+export type { WriteBuffers } from './write-buffers.js';

@@ -1,7 +1,8 @@
 import { type ByteBudget, FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
 import type { Clock, MachineKinds, RecordSource, Timer } from '../../group/index.js';
-import type { DatabaseOptions, Disk, DiskDatabase } from '../disk/index.js';
+import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase } from '../disk/index.js';
 import type { NamespaceIndexer } from '../namespace-index/index.js';
+import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** What the storage tells of damage and its repair: for logs and metrics. */
 export interface HealingObserver {
@@ -55,7 +56,7 @@ export interface DatabaseSettings {
  * The LevelDB of one segment. It opens on first use and may be closed whenever it is not in use; the segment that is
  * being written is `pinned` and stays open.
  */
-export class SegmentDatabase {
+export class SegmentDatabase implements Buffering {
   readonly path: string;
   private readonly settings: DatabaseSettings;
   private pinned: boolean;
@@ -63,6 +64,7 @@ export class SegmentDatabase {
   private users = 0;
   private opened: Promise<DiskDatabase> | undefined;
   private closing: Promise<void> = Promise.resolve();
+  private flushing: Promise<void> | undefined;
   private readonly waitingForIdle: (() => void)[] = [];
 
   constructor(path: string, settings: DatabaseSettings, pinned: boolean) {
@@ -98,8 +100,25 @@ export class SegmentDatabase {
     this.pinned = false;
   }
 
+  /** See `DiskDatabase.write`. */
+  async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
+    // A flush begins another write-ahead log, and makes the name of that file durable only at its end.
+    if (this.flushing !== undefined) await this.flushing;
+    await this.use((database) => database.write(entries, deleteFrom, deleteTo));
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength + BUFFERED_ENTRY_BYTES, 0);
+    this.settings.openDatabases.writeBuffers.wrote(this, bytes);
+  }
+
+  async flush(): Promise<void> {
+    if (this.retired) return;
+    this.flushing = this.use((database) => database.settle()).catch(this.settings.onFailure);
+    await this.flushing;
+    this.flushing = undefined;
+  }
+
   /** Makes opening it cheap, and closes it where it has no reader: it was unpinned. */
   async settle(): Promise<void> {
+    this.settings.openDatabases.writeBuffers.forget(this);
     await this.use((database) => database.settle());
     await this.rest();
   }
@@ -122,6 +141,7 @@ export class SegmentDatabase {
   async close(): Promise<void> {
     while (this.users > 0) await new Promise<void>((resolve) => this.waitingForIdle.push(resolve));
     this.settings.openDatabases.forget(this);
+    this.settings.openDatabases.writeBuffers.forget(this);
     const { opened } = this;
     if (opened !== undefined) {
       this.opened = undefined;
@@ -161,10 +181,12 @@ export class SegmentDatabase {
   }
 }
 
+/** What LevelDB keeps in memory with each record. */
+const BUFFERED_ENTRY_BYTES = 50;
+
 /**
- * Larger than a segment, so that the records of the segment being written stay
- * in the write-ahead log and are not written a second time while they are hot.
- * LevelDB counts its own overhead of about 50 bytes a record towards it.
+ * Larger than a segment, so that the records of the segment being written stay in the write-ahead log and are not
+ * written a second time while they are hot. LevelDB counts {@link BUFFERED_ENTRY_BYTES} towards it.
  */
 function databaseOptions({ segmentBytes }: DatabaseSettings): DatabaseOptions {
   return { writeBufferBytes: Math.min(2 ** 30, 1.5 * segmentBytes + 2 * LIMITS.writeGroupBytes) };
@@ -181,6 +203,8 @@ export interface Closeable {
  * without a reader for a while is closed anyway, because an open LevelDB holds files and memory.
  */
 export class OpenDatabaseCache {
+  /** Bounds the memory of those that are written to, which stay open. */
+  readonly writeBuffers: WriteBuffers;
   /** The least recently used first, with the time of its last use on a monotonic clock. */
   private readonly lastUseMs = new Map<Closeable, number>();
   private readonly clock: Clock;
@@ -192,9 +216,11 @@ export class OpenDatabaseCache {
   constructor(
     clock: Clock,
     onFailure: (error: unknown) => void,
+    segmentBytes: number,
     limit: number = LIMITS.openSealedSegments,
     idleMs: number = LIMITS.sealedSegmentIdleMs,
   ) {
+    this.writeBuffers = new WriteBuffers(LIMITS.bufferedSegments * segmentBytes);
     this.clock = clock;
     this.onFailure = onFailure;
     this.limit = limit;

@@ -140,7 +140,7 @@ export class Segment implements Indexable {
     const last = contents.tail.index;
     const overwritten = after.index + records.length;
     assert(this.held.length === 0 || after.index === last, 'what is held is written before anything is removed');
-    await this.database.use((database) => database.write([...this.held, ...records], overwritten + 1, last));
+    await this.database.write([...this.held, ...records], overwritten + 1, last);
     this.held = [];
     if (after.index < last) contents.truncate(after);
     for (const record of records) contents.add(record);

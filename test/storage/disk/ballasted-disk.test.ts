@@ -108,7 +108,7 @@ test('on a full disk a sealed segment is refused to its reader, and the open one
     clock,
     machines: MACHINES,
     segmentBytes: MiB,
-    openDatabases: new OpenDatabaseCache(clock, onFailure),
+    openDatabases: new OpenDatabaseCache(clock, onFailure, MiB),
     nameFilters: new ByteBudget(MiB),
     jointFilters: new ByteBudget(MiB),
     healing,

@@ -6,7 +6,7 @@ import { bytesOf, mergeByGroup, WriteQueue } from '../../../src/storage/log/writ
 import { GROUP, RecordChain } from '../fixture.js';
 
 function indexesOf(requests: PersistRequest[]): { truncateAfter: number | undefined; indexes: number[] } {
-  const write = mergeByGroup(requests).get(GROUP);
+  const write = mergeByGroup([{ requests }]).get(GROUP);
   assert.ok(write !== undefined);
   return { truncateAfter: write.truncateAfter, indexes: write.records.map(({ index }) => index) };
 }
@@ -48,12 +48,13 @@ test('merged requests truncate what is on disk by the lowest of their truncation
 
 test('merged requests write the last hard state of each group', () => {
   const hardState = (value: number): PersistRequest['hardState'] => ({ term: term(value), vote: actorId(1) });
-  const merged = mergeByGroup([
+  const requests: PersistRequest[] = [
     { group: groupId(1), records: [], hardState: { term: term(1), vote: undefined } },
     { group: groupId(2), records: [], hardState: { term: term(9), vote: undefined } },
     { group: groupId(1), records: [], hardState: { term: term(2), vote: actorId(1) } },
     { group: groupId(1), records: [] },
-  ]);
+  ];
+  const merged = mergeByGroup([{ requests: requests.slice(0, 2) }, { requests: requests.slice(2) }]);
   assert.deepEqual(merged.get(groupId(1))?.hardState, hardState(2));
   assert.equal(merged.get(groupId(2))?.hardState?.term, 9);
 });

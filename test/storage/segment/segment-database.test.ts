@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
 import { systemClock } from '../../../src/group/system-clock.js';
 import { type Closeable, OpenDatabaseCache } from '../../../src/storage/segment/segment-database.js';
 
@@ -19,7 +20,7 @@ function unexpected(error: unknown): void {
 }
 
 test('using a database closes the least recently used ones beyond the limit', () => {
-  const cold = new OpenDatabaseCache(systemClock, unexpected, 2, 60_000);
+  const cold = new OpenDatabaseCache(systemClock, unexpected, LIMITS.segmentBytes, 2, 60_000);
   const [first, second, third] = [new Fake(), new Fake(), new Fake()];
   for (const database of [first, second, first, third]) cold.used(database);
   assert.deepEqual([first.closed, second.closed, third.closed], [0, 1, 0]);
@@ -28,7 +29,7 @@ test('using a database closes the least recently used ones beyond the limit', ()
 });
 
 test('using a database leaves open what is being read', () => {
-  const cold = new OpenDatabaseCache(systemClock, unexpected, 1, 60_000);
+  const cold = new OpenDatabaseCache(systemClock, unexpected, LIMITS.segmentBytes, 1, 60_000);
   const [first, second, third] = [new Fake(), new Fake(), new Fake()];
   first.inUse = true;
   for (const database of [first, second, third]) cold.used(database);
@@ -40,7 +41,7 @@ test('using a database leaves open what is being read', () => {
 });
 
 test('an idle database is closed after a while', async () => {
-  const cold = new OpenDatabaseCache(systemClock, unexpected, 4, 5);
+  const cold = new OpenDatabaseCache(systemClock, unexpected, LIMITS.segmentBytes, 4, 5);
   const database = new Fake();
   const closed = new Promise<void>((resolve) => (database.onClose = resolve));
   cold.used(database);
@@ -51,7 +52,7 @@ test('an idle database is closed after a while', async () => {
 
 test('a failure to close is reported', async () => {
   const reported = new Promise<unknown>((resolve) => {
-    const cold = new OpenDatabaseCache(systemClock, resolve, 1, 60_000);
+    const cold = new OpenDatabaseCache(systemClock, resolve, LIMITS.segmentBytes, 1, 60_000);
     const failing: Closeable = { inUse: false, close: () => Promise.reject(new Error('no')) };
     cold.used(failing);
     cold.used(new Fake());

@@ -17,7 +17,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
   const path = `${await scratchDirectory(t)}/segments`;
   await mkdir(path);
   const onFailure = (error: unknown): void => assert.fail(String(error));
-  const openDatabases = new OpenDatabaseCache(systemClock, onFailure);
+  const openDatabases = new OpenDatabaseCache(systemClock, onFailure, 64 * 1024);
   const prepared = await prepareSegment(path, 1, {
     disk: nodeDisk,
     clock: systemClock,

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { groupId, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { SimulatedDatabase } from '../../../src/sim/disk-database.js';
+import { SimulatedDirectory } from '../../../src/sim/disk-tree.js';
+import { WriteBuffers } from '../../../src/storage/segment/write-buffers.js';
+import { checksums, RecordChain } from '../fixture.js';
+import { SimulatedNode } from '../log/simulated-node.js';
+
+test('the largest buffers are flushed until the rest fits, and the next ones wait for these', async () => {
+  const buffers = new WriteBuffers(100);
+  const flushing = new Map<number, () => void>();
+  const write = (bytes: number): void =>
+    buffers.wrote({ flush: () => new Promise((resolve) => flushing.set(bytes, resolve)) }, bytes);
+  for (const bytes of [30, 80, 10, 70]) write(bytes);
+  await buffers.relieve();
+  assert.deepEqual([...flushing.keys()], [80, 70]);
+  assert.equal(buffers.isFull, false);
+
+  write(90);
+  const relieved = buffers.relieve();
+  await turn();
+  assert.equal(flushing.has(90), false);
+  for (const end of flushing.values()) end();
+  await relieved;
+  assert.equal(flushing.has(90), true);
+});
+
+const SEGMENT_BYTES = 256 * 1024;
+const RECORD_BYTES = 20_000;
+const GROUPS = 40;
+
+/** What stands in write-ahead logs stands in LevelDB's memory, too. */
+function bufferedBytes(entry: unknown): number {
+  if (entry instanceof SimulatedDatabase)
+    return entry.log.flatMap(({ entries }) => entries).reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+  if (!(entry instanceof SimulatedDirectory)) return 0;
+  return [...entry.entries.values()].reduce((sum: number, each) => sum + bufferedBytes(each), 0);
+}
+
+test('many groups that take events hold a bounded amount in memory, and lose nothing in a power cut', async () => {
+  const node = new SimulatedNode(seededRandom(1));
+  const chains = Array.from({ length: GROUPS }, () => new RecordChain());
+  await node.until(node.start(SEGMENT_BYTES));
+  for (const group of chains.keys()) await node.until(node.create(groupId(group)));
+  let most = 0;
+  // No segment gets full: together they hold four times the bound.
+  for (let round = 0; round < 11; round++) {
+    for (const [group, chain] of chains.entries()) {
+      await node.until(node.write(group, [chain.add({ bytes: RECORD_BYTES, fill: group })]));
+      most = Math.max(most, bufferedBytes(node.disk.root));
+    }
+  }
+  const bound = LIMITS.bufferedSegments * SEGMENT_BYTES;
+  assert.ok(most > bound - SEGMENT_BYTES && most < bound + SEGMENT_BYTES, `${most} bytes`);
+  node.crash(true);
+  await node.until(node.start(SEGMENT_BYTES));
+  for (const [group, { records }] of chains.entries())
+    assert.deepEqual(checksums(await node.until(node.readAll(group))), checksums(records), `group ${group}`);
+});
