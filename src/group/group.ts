@@ -2,21 +2,22 @@ import {
   type ActorId,
   type Counter,
   type GroupId,
+  LIMITS,
   type LogIndex,
   logIndex,
   type Term,
   type TimeBound,
 } from '../base/index.js';
 import type { Command, Proposed, StateMachine } from '../machine/index.js';
-import type { DiskPressure, Message, OwnEntry, RaftCore, Role } from '../raft/index.js';
-import { encodeMembership, type LogRecord, type LogTail, type Membership } from '../wire/index.js';
+import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
+import type { LogRecord, LogTail, Membership } from '../wire/index.js';
 import { AdmissionQueue } from './admission-queue.js';
 import type { AppliedState } from './applied-state.js';
 import type { Deadline } from './deadlines.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { GroupTime } from './group-time.js';
 import { LogCutter } from './log-cutter.js';
-import { Members, membershipOf } from './members.js';
+import { Members } from './members.js';
 import type { LinkState } from './ports.js';
 import { noLeader, nothingProposed } from './proposals.js';
 import { Proposer } from './proposer.js';
@@ -343,33 +344,28 @@ export class Group<C extends Command, M extends StateMachine> {
     this.members.notice();
     this.replicator.planCommitNotices();
     for (const listener of this.listeners) listener.turned?.();
-    this.deadline.set(this.core.nextDeadlineMs);
+    this.deadline.set(this.nextDeadlineMs);
+  }
+
+  /** Heartbeats of hundreds of groups would leave a node no time for the work that lets them quiesce. */
+  private get nextDeadlineMs(): number {
+    const { core, deadlines, settings } = this.parts;
+    if (core.role !== 'leader' || deadlines.size <= LIMITS.awakeGroups) return core.nextDeadlineMs;
+    const periodMs = settings.electionTimeoutMs / LIMITS.leastHeartbeatsPerTimeout;
+    if (periodMs <= settings.heartbeatIntervalMs) return core.nextDeadlineMs;
+    return Math.ceil(core.nextDeadlineMs / periodMs) * periodMs;
   }
 
   private carryOut(): void {
     const { core, transport, observer } = this.parts;
     const output = core.takeOutput();
     this.snapshots.carryOut(output);
-    if (output.acceptedFrom !== undefined) this.accept(output.acceptedFrom);
+    if (output.acceptedFrom !== undefined) this.replicator.accept(this.received, output.acceptedFrom);
     this.received = [];
-    for (const entry of output.ownEntries) this.sealOwn(entry);
+    for (const entry of output.ownEntries) this.replicator.sealOwn(entry);
     for (const { to, message } of output.messages) transport.send(to, this.id, message, []);
     for (let campaign = 0; campaign < output.campaigns; campaign++) observer.campaigned();
     for (const { requestId, index } of output.reads) this.parts.readIndexes.settled(requestId, index);
-  }
-
-  /** Makes the record of an entry that consensus has appended by itself. */
-  private sealOwn({ configuration }: OwnEntry): void {
-    const { core, log } = this.parts;
-    const body = configuration === undefined ? Buffer.alloc(0) : encodeMembership(membershipOf(configuration));
-    const kind = configuration === undefined ? 'no-op' : 'configuration';
-    log.seal({ kind, term: core.term, eventCount: 0, payloadBytes: body.byteLength }, (payload) => payload.set(body));
-  }
-
-  /** Takes over the leader's records, in place of whatever stood there. */
-  private accept(from: LogIndex): void {
-    const { core, log } = this.parts;
-    log.replaceFrom(this.received.filter(({ index }) => index >= from && index <= core.lastIndex));
   }
 
   private noticeCommit(): void {

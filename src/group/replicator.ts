@@ -1,7 +1,8 @@
-import { type ActorId, FlotillaError, LIMITS, logIndex } from '../base/index.js';
-import type { AppendPlan, PersistStep } from '../raft/index.js';
-import { entryInfoOf, type LogRecord } from '../wire/index.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
+import type { AppendPlan, OwnEntry, PersistStep } from '../raft/index.js';
+import { encodeMembership, entryInfoOf, type LogRecord } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
+import { membershipOf } from './members.js';
 import type { Timer } from './ports.js';
 import type { Snapshots } from './snapshots.js';
 
@@ -21,6 +22,20 @@ export class Replicator {
   constructor(parts: Replicator['parts'], snapshots: Snapshots) {
     this.parts = parts;
     this.snapshots = snapshots;
+  }
+
+  /** Makes the record of an entry that consensus has appended by itself. */
+  sealOwn({ configuration }: OwnEntry): void {
+    const { core, log } = this.parts;
+    const body = configuration === undefined ? Buffer.alloc(0) : encodeMembership(membershipOf(configuration));
+    const kind = configuration === undefined ? 'no-op' : 'configuration';
+    log.seal({ kind, term: core.term, eventCount: 0, payloadBytes: body.byteLength }, (payload) => payload.set(body));
+  }
+
+  /** Takes over the leader's records from an index on, in place of whatever stood there. */
+  accept(received: readonly LogRecord[], from: LogIndex): void {
+    const { core, log } = this.parts;
+    log.replaceFrom(received.filter(({ index }) => index >= from && index <= core.lastIndex));
   }
 
   sendAll(): void {

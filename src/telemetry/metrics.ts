@@ -47,9 +47,18 @@ function instrumentsOf(registry: Registry) {
       label: Label,
       values: readonly Value[],
     ) => {
-      const counter = new Counter({ name, help, registers, labelNames: [label] });
-      for (const value of values) counter.labels(value).inc(0);
-      return { inc: (labels: Record<Label, Value>, by?: number) => counter.inc(labels, by) };
+      // Messages are counted by these: prom-client checks and hashes the labels in each call.
+      const uncollected = new Map(values.map((value) => [value, 0]));
+      const counter = new Counter({ name, help, registers, labelNames: [label], collect });
+      function collect(): void {
+        for (const [value, count] of uncollected) {
+          counter.labels(value).inc(count);
+          uncollected.set(value, 0);
+        }
+      }
+      const inc = ({ [label]: value }: Record<Label, Value>, by = 1): void =>
+        void uncollected.set(value, by + (uncollected.get(value) ?? 0));
+      return { inc };
     },
     gauge: (name: string, help: string) => new Gauge({ name, help, registers }),
     /** A gauge for each value of its label, which are a closed set. */

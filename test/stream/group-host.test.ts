@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, logIndex, seededRandom, term } from '../../src/base/index.js';
+import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.js';
 import { STREAM_KIND } from '../../src/machine/stream/index.js';
 import { fateOf, Observed } from '../support/group-parts.js';
 import { emptyGroupDisk } from '../support/memory-storage.js';
@@ -77,6 +77,23 @@ test('groups that are awake send their heartbeats at the same moments', async ()
     if (cluster.said.some(({ message }) => message?.type === 'heartbeat')) moments.add(passed);
   }
   assert.equal(moments.size, 1, [...moments].join(', '));
+});
+
+test('a node with many groups awake sends their heartbeats less often, and no leader is lost by it', async () => {
+  const perSecondWith = async (streams: number): Promise<number> => {
+    const cluster = new TestCluster({ streams, random: seededRandom(1) });
+    await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+    await cluster.advance(1000);
+    cluster.said = [];
+    await cluster.advance(2000);
+    const types = cluster.said.map(({ message }) => message?.type);
+    assert.ok(!types.includes('vote-request'));
+    // To two followers, for two seconds, of the streams and group 0.
+    return types.filter((type) => type === 'heartbeat').length / (2 * 2 * (streams + 1));
+  };
+  assert.equal(await perSecondWith(GROUPS), 1000 / SETTINGS.heartbeatIntervalMs);
+  const least = (1000 * LIMITS.leastHeartbeatsPerTimeout) / SETTINGS.electionTimeoutMs;
+  assert.equal(await perSecondWith(LIMITS.awakeGroups + 1), least);
 });
 
 test('all groups that a killed node led have another leader within 200 ms', async (context) => {
