@@ -1,4 +1,4 @@
-/** How a server's process tunes V8's heap. A program that embeds a node decides that for itself. */
+/** How a server's process tunes V8. A program that embeds a node decides that for itself. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -14,6 +14,15 @@ const HALF_BYTES = 4 * 1024 * 1024;
  * this size grow by a third: callers can make much that dies late, such as calls that they give up.
  */
 const HEAP_BYTES = 100 * 1024 * 1024;
+
+/**
+ * Node.js 20 optimises a function after some ten thousand calls, and a node runs hundreds of small ones once for each
+ * entry of the log: it was half as fast for its first minute of work. Later versions have a quicker tier in between,
+ * and do not know this flag.
+ */
+export function optimiseEarly(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
+}
 
 /** See {@link HEAP_BYTES}. */
 export function keepHeapBounded(): void {

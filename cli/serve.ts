@@ -13,7 +13,7 @@ import {
 } from '../src/node/config/index.js';
 import type { Logging, Metrics, RunningNode } from '../src/node/index.js';
 import { collect } from './command-word.js';
-import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall } from './heap.js';
+import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
 import { EXIT, tellError } from './output.js';
 import { stopRequest } from './stop-requests.js';
 
@@ -76,6 +76,7 @@ async function serve(flags: Flags): Promise<number> {
   if ('config' in resolution) {
     keepYoungGenerationSmall();
     keepHeapBounded();
+    optimiseEarly();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../src/node/index.js');
