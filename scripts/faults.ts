@@ -25,6 +25,8 @@
  *
  * growth  a cluster grows from 1 to 3, 5 and 7 nodes and back while ROUNDS streams (default 100) take events
  *
+ * lost-node  one of five nodes is lost for good while ROUNDS streams (default 100) take events; others get its replicas
+ *
  * group  eight members of a group answer each of ROUNDS events (default a million) with one event while members and
  * leaders are killed; each has one answer at the end
  *
@@ -46,6 +48,7 @@ import { until } from '../test/support/until.js';
 import { groupWork, stoppedMember } from './faults/group-work.js';
 import { growth } from './faults/growth.js';
 import { leaderOutages } from './faults/leader-outages.js';
+import { lostNode } from './faults/lost-node.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
 import { streamLives } from './faults/stream-lives.js';
@@ -74,6 +77,7 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   leader: (_, rounds) => leaderOutages(rounds, print),
   streams: (all, rounds) => streamLives(all, rounds, print),
   growth: (_, streams) => growth(streams, print),
+  'lost-node': (_, streams) => lostNode(streams, print),
   group: (all, events) => groupWork(all, events, print),
   member: (all, seconds) => stoppedMember(all, seconds, print),
 };
@@ -83,6 +87,7 @@ const ROUNDS: Readonly<Record<string, number>> = {
   leader: 3,
   streams: 50,
   growth: 100,
+  'lost-node': 100,
   group: 1_000_000,
   member: 300,
 };

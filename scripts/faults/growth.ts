@@ -15,7 +15,7 @@ const SHARE_MAX = 1.3;
 const MOVED_MAX = 1.5;
 /** Between two events of one stream. */
 const PAUSE_MS = 2000;
-const PATIENCE = { timeoutMs: 300_000, everyMs: 1000 };
+export const PATIENCE = { timeoutMs: 300_000, everyMs: 1000 };
 
 /** Prints for each size how even the shares are, and how many replicas were made. */
 export async function growth(streams: number, print: (row: Record<string, unknown>) => void): Promise<void> {
@@ -44,7 +44,8 @@ export async function growth(streams: number, print: (row: Record<string, unknow
   }
 }
 
-async function writeTo(cluster: Cluster, stream: string): Promise<RecordedProducers> {
+/** Makes a stream, and appends to it at a slow pace. */
+export async function writeTo(cluster: Cluster, stream: string): Promise<RecordedProducers> {
   const client = cluster.client({ hosts: cluster.node(1).address, stream });
   await client.createStream(stream);
   return new RecordedProducers((event) => sleep(PAUSE_MS).then(() => client.produce(event)), {
