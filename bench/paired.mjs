@@ -1,7 +1,8 @@
 // Usage: node bench/paired.mjs OTHER_CHECKOUT [PAIRS] [LOAD …]
 // This checkout against another one, both built: a cluster of each runs, and short slices of the same load go to one
-// and the other in turn, so that the drift of the machine's speed meets both. Two clusters of the same code differ by a
-// sixth and more for as long as they run, so each load is measured on several pairs of new clusters. For each load it
+// and the other in turn, so that the drift of the machine's speed meets both. The other cluster stands still
+// meanwhile (SIGSTOP), so that each pays for its own background work. Two clusters of the same code differ by a
+// sixth and more for as long as they run, so the loads are measured on several pairs of new clusters. For each load it
 // prints the quartiles, over the pairs, of this checkout's rate divided by the other's, and the same of the processor
 // time that the nodes spend on an event (there, more than 1 is worse). One JSON object a line.
 import { resolve } from 'node:path';
@@ -20,6 +21,7 @@ const ROUNDS = 8;
 const BATCH_EVENTS = 480;
 /** Log entries after which V8 has compiled what a node runs all the time. */
 const WARM_UP_ENTRIES = 6000;
+const WARM_UP_SLICE = 500;
 
 const LOADS = [
   { load: 'one in flight', concurrency: 1, batch: 1 },
@@ -32,7 +34,7 @@ async function startSide(checkout, portBase) {
   const load = (path) => import(pathToFileURL(resolve(checkout, path)).href);
   const { startCluster } = await load('bench/cluster.mjs');
   const { FlotillaClient } = await load('dist/src/client/index.js');
-  const cluster = await startCluster({ portBase });
+  const cluster = await startCluster({ portBase, serverArguments: ['--election-timeout', '10s'] });
   return { cluster, client: new FlotillaClient({ hosts: cluster.hosts }), produced: 0 };
 }
 
@@ -71,12 +73,27 @@ async function consume(side) {
   return events;
 }
 
+function runAlone(sides, which) {
+  for (const [at, { cluster }] of sides.entries())
+    for (const child of cluster.children) child.kill(at === which ? 'SIGCONT' : 'SIGSTOP');
+}
+
+async function warmUp(sides) {
+  for (let entries = 0; entries < WARM_UP_ENTRIES; entries += WARM_UP_SLICE) {
+    for (const [which, side] of sides.entries()) {
+      runAlone(sides, which);
+      await produce(side, { concurrency: 1, batch: 1 }, (_elapsedMs, events) => events >= WARM_UP_SLICE);
+    }
+  }
+}
+
 /** Slices of one load to both sides in turn; returns events a second and microseconds an event of each. */
 async function measurePair(sides, run) {
   const totals = sides.map(() => ({ events: 0, elapsedMs: 0, costUs: 0 }));
   for (let round = 0; round < ROUNDS; round++) {
     // Whoever goes first in one round goes second in the next.
     for (const which of round % 2 === 0 ? [0, 1] : [1, 0]) {
+      runAlone(sides, which);
       const costBeforeUs = processorTimeUs(sides[which].cluster.children);
       const startMs = performance.now();
       totals[which].events += await run(sides[which]);
@@ -90,18 +107,19 @@ async function measurePair(sides, run) {
   }));
 }
 
-/** Starts a cluster of each checkout, this one first where `isFirst`, and returns the figures of both. */
-async function withNewClusters(run, isFirst) {
+/** Starts a cluster of each checkout, this one first where `isFirst`, and returns the figures by load. */
+async function withNewClusters(loads, isFirst) {
   const sides = [];
   try {
-    for (const which of isFirst ? [0, 1] : [1, 0]) {
-      const side = await startSide([resolve(import.meta.dirname, '..'), otherCheckout][which], 7200 + 100 * which);
-      sides[which] = side;
-      await produce(side, { concurrency: 1, batch: 1 }, (_elapsedMs, events) => events >= WARM_UP_ENTRIES);
-    }
-    return await measurePair(sides, run);
+    for (const which of isFirst ? [0, 1] : [1, 0])
+      sides[which] = await startSide([resolve(import.meta.dirname, '..'), otherCheckout][which], 7200 + 100 * which);
+    await warmUp(sides);
+    const figures = [];
+    for (const { run } of loads) figures.push(await measurePair(sides, run));
+    return figures;
   } finally {
     for (const { client, cluster } of sides.filter(Boolean)) {
+      for (const child of cluster.children) child.kill('SIGCONT');
       await client.close();
       await cluster.stop();
     }
@@ -113,17 +131,22 @@ function quartiles(values) {
   return [0.25, 0.5, 0.75].map((at) => Number(sorted[Math.floor(sorted.length * at)].toFixed(3)));
 }
 
-const loads = [
-  ...LOADS.map((load) => ({
-    name: load.load,
-    run: (side) => produce(side, load, (elapsedMs) => elapsedMs >= SLICE_MS),
-  })),
-  { name: 'consume', run: consume },
-];
-for (const { name, run } of loads) {
-  if (wanted.length > 0 && !wanted.some((part) => name.startsWith(part))) continue;
-  const measured = [];
-  for (let pair = 0; pair < Number(pairs); pair++) measured.push(await withNewClusters(run, pair % 2 === 0));
+const produceLoads = LOADS.map((load) => ({
+  name: load.load,
+  run: (side) => produce(side, load, (elapsedMs) => elapsedMs >= SLICE_MS),
+}));
+// Before the large loads: the nodes index what those have written for a long time after.
+const loads = produceLoads
+  .toSpliced(2, 0, { name: 'consume', run: consume })
+  .filter(({ name }) => wanted.length === 0 || wanted.some((part) => name.startsWith(part)));
+const byPair = [];
+for (let pair = 0; pair < Number(pairs); pair++) {
+  byPair.push(await withNewClusters(loads, pair % 2 === 0));
+  const ratios = byPair[pair].map(([ours, others]) => (ours.rate / others.rate).toFixed(2));
+  console.error(`pair ${pair + 1} of ${pairs}: ${ratios.join(' ')}`);
+}
+for (const [at, { name }] of loads.entries()) {
+  const measured = byPair.map((figures) => figures[at]);
   const ratiosOf = (figure) => quartiles(measured.map(([ours, others]) => ours[figure] / others[figure]));
   const rates = [0, 1].map((which) => Math.round(quartiles(measured.map((pair) => pair[which].rate))[1]));
   console.log(JSON.stringify({ load: name, rates, rateRatio: ratiosOf('rate'), costRatio: ratiosOf('costUs') }));
