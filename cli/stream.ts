@@ -14,6 +14,7 @@ import type {
   ClientOptions,
   EventSchema,
   FlotillaClient,
+  Replica,
   StreamChanges,
   StreamInfo,
   StreamSummary,
@@ -110,7 +111,7 @@ const SHOW_HELP = `Examples:
   $ flotilla stream show -H node2 --json`;
 
 function showCommand(): Command {
-  const command = clientCommand('show', 'print what a stream holds and how much of it is kept', SHOW_HELP)
+  const command = clientCommand('show', 'print what a stream holds, where it is, and how much is kept', SHOW_HELP)
     .argument('[name]', 'the stream (default: that of --stream)')
     .option('--json', 'print one object');
   return command.action(async (name: string | undefined) => {
@@ -240,7 +241,13 @@ async function print(settings: Settings, info: StreamInfo): Promise<void> {
   await printResult(settings.flag('json') ? info : textOf(info));
 }
 
-function textOf({ name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex }: StreamInfo): string {
+function replicaText({ actorId, leader, voter, lag }: Replica): string {
+  const role = voter ? 'follower' : 'learner';
+  return leader ? `actor ${actorId}, leader` : `actor ${actorId}, ${role}, lag ${lag ?? 'unknown'}`;
+}
+
+function textOf(info: StreamInfo): string {
+  const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas } = info;
   const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters, writer } = settings;
   const rows: [string, string][] = [
     ['stream', name],
@@ -249,6 +256,7 @@ function textOf({ name, incarnation, settings, firstId, lastId, events, storedBy
     ['last id', lastId ?? 'none'],
     ['events', String(events)],
     ['stored here', `${storedBytes} bytes, after log index ${beginIndex}`],
+    ...replicas.map((replica): [string, string] => ['replica', replicaText(replica)]),
     ['max events', maxEvents === null ? 'none' : String(maxEvents)],
     ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],
     ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],

@@ -55,6 +55,18 @@ export interface StreamInfo {
   readonly storedBytes: number;
   /** The log of this node begins after this index. */
   readonly beginIndex: number;
+  /** The nodes that have it, ascending. */
+  readonly replicas: readonly Replica[];
+}
+
+/** One node's copy of a stream. */
+export interface Replica {
+  readonly actorId: number;
+  readonly leader: boolean;
+  /** False while it is being copied. */
+  readonly voter: boolean;
+  /** Committed log entries that it is not known to have on its disk; null where the leader could not be asked. */
+  readonly lag: number | null;
 }
 
 /** A stream, by the catalogue of the cluster. */
@@ -100,7 +112,7 @@ export async function deleteStream(context: ClientContext, name: string, options
 
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
   if (stream === undefined) throw new FlotillaError('INTERNAL', 'the node has told nothing of the stream');
-  const { name, incarnation, settings, firstId, lastId, logTimeMs: _, ...counts } = stream;
+  const { name, incarnation, settings, firstId, lastId, logTimeMs: _, replicas, ...counts } = stream;
   return {
     name,
     incarnation,
@@ -117,6 +129,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     firstId: firstId || null,
     lastId: lastId || null,
     ...counts,
+    replicas: replicas.map(({ lag = null, ...replica }) => ({ ...replica, lag })),
   };
 }
 

@@ -13,6 +13,7 @@ export {
 export type {
   EventSchema,
   NewStreamOptions,
+  Replica,
   StreamChanges,
   StreamInfo,
   StreamSettings,

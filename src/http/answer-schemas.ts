@@ -64,6 +64,7 @@ export const TRACE = object({
 
 const BOUND: Schema = { type: ['integer', 'null'] };
 const TEXT_OR_NONE: Schema = { type: ['string', 'null'] };
+const LAG: Schema = { type: ['integer', 'null'], description: 'log entries; null where no leader could be asked' };
 
 export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
 export const STREAMS = page('streams', STREAM_SUMMARY);
@@ -85,6 +86,7 @@ export const STREAM = object({
   events: COUNT,
   storedBytes: count('on the node that answers'),
   beginIndex: count('the log of that node begins after this index'),
+  replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
 });
 
 export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));

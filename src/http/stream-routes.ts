@@ -216,6 +216,7 @@ function infoToJson({
   firstId,
   lastId,
   logTimeMs: _,
+  replicas,
   ...info
 }: StreamInfo): Record<string, unknown> {
   const { maxEvents = null, maxBytes = null, maxAgeMs = null } = settings;
@@ -226,6 +227,7 @@ function infoToJson({
     settings: { maxEvents, maxBytes, maxAgeMs, schemas: byGlob, deadLetters, writer },
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
+    replicas: replicas.map(({ lag = null, ...replica }) => ({ ...replica, lag })),
   };
 }
 

@@ -1,4 +1,4 @@
-import { type Caller, counter, invalidArgument, LIMITS } from '../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import {
   compileGlob,
   DEFAULT_GLOB,
@@ -17,7 +17,7 @@ import {
 } from '../machine/stream/index.js';
 import type { NamespaceCount, Stream } from '../stream/index.js';
 import type { proto } from '../wire/index.js';
-import { authorize, isPermitted, namespacesFor } from './authorize.js';
+import { authorize, isPermitted, namespacesFor, uncounted } from './authorize.js';
 import type { Calls } from './calls.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import type { LeaderCall } from './leader-calls.js';
@@ -75,6 +75,7 @@ export class StreamUseCases {
   readonly namespaces: Listing<NamespacesRequest, readonly NamespaceSummary[]>;
   /** Changes settings; resolves when they are in force here, with the stream as its leader has it then. */
   readonly change: LeaderCall<StreamChange, StreamInfo>;
+  private readonly replicasByLeader: LeaderCall<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
   private readonly reading: Reading;
   private readonly catalogue: Catalogue;
@@ -86,6 +87,12 @@ export class StreamUseCases {
     const { leader, anywhere } = calls;
     this.show = anywhere.answering('streams.show', (caller, request) => this.showHere(caller, request));
     this.namespaces = anywhere.listing('streams.namespaces', (...call) => this.namespacesHere(...call));
+    this.replicasByLeader = leader.define({
+      name: 'streams.replicas',
+      action: 'read',
+      isRead: true,
+      run: async (stream) => replicasOf(stream),
+    });
     this.change = leader.define({
       name: 'streams.change',
       action: 'manage',
@@ -120,7 +127,15 @@ export class StreamUseCases {
 
   private async showHere(caller: Caller, { stream: name }: StreamName): Promise<StreamInfo> {
     authorize(caller, 'read', name);
-    return await infoOf(this.catalogue, await findStream(this.streams, name));
+    const info = await infoOf(this.catalogue, await findStream(this.streams, name));
+    try {
+      const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
+      return { ...info, replicas: await this.replicasByLeader(uncounted(caller), { stream: name }, signal) };
+    } catch (error) {
+      // Only the leader knows the lag. An operator needs the rest most when there is none.
+      if (error instanceof FlotillaError) return info;
+      throw error;
+    }
   }
 
   private async *namespacesHere(
@@ -170,8 +185,22 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       storedBytes,
       beginIndex: begin.index,
       logTimeMs: timeMs,
+      replicas: replicasOf(stream),
     };
   });
+}
+
+function replicasOf({ group }: Stream): proto.Replica[] {
+  const { members, learners } = group.membership;
+  const matched = group.matchIndexes()?.set(group.self, group.commitIndex);
+  return members
+    .map(({ actor }) => ({
+      actorId: actor,
+      leader: actor === group.leader,
+      voter: !learners.includes(actor),
+      lag: matched && Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
+    }))
+    .sort((one, other) => one.actorId - other.actorId);
 }
 
 /** What a caller lists that may not see all namespaces is among its own. */

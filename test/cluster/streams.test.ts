@@ -183,3 +183,35 @@ test(
     assert.deepEqual(await run('delete', 'orders', '--yes'), [0, 'Deleted stream orders\n']);
   }),
 );
+
+test(
+  'every node shows where a stream is, which node leads it and how far the others lag, also without its leader',
+  withReadyCluster({}, async (cluster) => {
+    const leader = await cluster.leader();
+    const [follower, lost] = cluster.nodes.filter((node) => node !== leader);
+    assert.ok(follower !== undefined && lost !== undefined);
+    const client = cluster.client({ hosts: follower.address, followLeader: false });
+    const lags = async (): Promise<(number | null)[]> => {
+      const { replicas } = await client.stream();
+      return [leader, follower, lost].map(
+        ({ actor }) => replicas.find(({ actorId }) => actorId === actor)?.lag ?? null,
+      );
+    };
+    await client.produce({ namespace: '/a' });
+    await until('no replica lags', async () => (await lags()).every((lag) => lag === 0));
+    await lost.kill('SIGKILL');
+    for (let entries = 0; entries < 5; entries++) await client.produce({ namespace: '/a' });
+    await until('the lost one lags', async () => (await lags()).join() === '0,0,5');
+    const { stdout } = await cluster.command(leader, ['stream', 'show']);
+    assert.match(stdout, new RegExp(`^replica +actor ${leader.actor}, leader$`, 'm'));
+    assert.match(stdout, new RegExp(`^replica +actor ${lost.actor}, follower, lag 5$`, 'm'));
+
+    leader.pause();
+    const { replicas } = await client.stream();
+    assert.deepEqual(
+      replicas.map(({ actorId, voter, lag }) => ({ actorId, voter, lag })),
+      [1, 2, 3].map((actorId) => ({ actorId, voter: true, lag: null })),
+    );
+    await leader.kill('SIGKILL');
+  }),
+);

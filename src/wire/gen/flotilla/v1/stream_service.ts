@@ -42,6 +42,14 @@ export interface StreamInfo {
   storedBytes: number;
   beginIndex: number;
   logTimeMs: number;
+  replicas: Replica[];
+}
+
+export interface Replica {
+  actorId: number;
+  leader: boolean;
+  voter: boolean;
+  lag?: number | undefined;
 }
 
 export interface CreateStreamRequest {
@@ -307,6 +315,7 @@ function createBaseStreamInfo(): StreamInfo {
     storedBytes: 0,
     beginIndex: 0,
     logTimeMs: 0,
+    replicas: [],
   };
 }
 
@@ -341,6 +350,9 @@ export const StreamInfo: MessageFns<StreamInfo> = {
     }
     if (message.logTimeMs !== 0) {
       writer.uint32(80).uint64(message.logTimeMs);
+    }
+    for (const v of message.replicas) {
+      Replica.encode(v!, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -436,6 +448,93 @@ export const StreamInfo: MessageFns<StreamInfo> = {
             }
 
             message.logTimeMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.replicas.push(Replica.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReplica(): Replica {
+  return { actorId: 0, leader: false, voter: false, lag: undefined };
+}
+
+export const Replica: MessageFns<Replica> = {
+  encode(message: Replica, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.actorId !== 0) {
+      writer.uint32(8).uint32(message.actorId);
+    }
+    if (message.leader !== false) {
+      writer.uint32(16).bool(message.leader);
+    }
+    if (message.voter !== false) {
+      writer.uint32(24).bool(message.voter);
+    }
+    if (message.lag !== undefined) {
+      writer.uint32(32).uint64(message.lag);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Replica {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplica();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.actorId = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.leader = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.voter = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lag = longToNumber(reader.uint64());
             continue;
           }
         }
