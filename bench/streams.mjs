@@ -1,7 +1,7 @@
 // Usage: npm run setup && node bench/streams.mjs [STREAMS [NODES]] (default: 1000 3)
 // Nodes on loopback with so many streams, each on all of them, in which nothing happens. Prints one JSON object a
 // line: how long it took to make them; what each node then takes of processor time (as a share of one core, over
-// BENCH_SECONDS, default 30), memory and open files; how soon a node is ready again that was stopped; and how soon
+// BENCH_SECONDS, default 120), memory and open files; how soon a node is ready again that was stopped; and how soon
 // every stream has a leader again after the node that leads most was killed. Processor time hardly depends on what else
 // runs on the machine; all other times do, and the load average stands beside them.
 import { once } from 'node:events';
@@ -13,7 +13,7 @@ import { processorTimeUs, startCluster, untilReady } from './cluster.mjs';
 
 const STREAMS = Number(process.argv[2] ?? 1000);
 const POSITIONS = Array.from({ length: Number(process.argv[3] ?? 3) }, (_, position) => position);
-const SECONDS = Number(process.env.BENCH_SECONDS ?? 30);
+const SECONDS = Number(process.env.BENCH_SECONDS ?? 120);
 const PORT_BASE = Number(process.env.BENCH_PORT ?? 7400);
 const CREATED_AT_ONCE = 8;
 /** Compilers come to rest, and a node collects the garbage of a burst, for the last time 40 s after it. */
