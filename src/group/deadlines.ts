@@ -22,6 +22,7 @@ export function nextTogetherMs(clock: Pick<Clock, 'nowMs' | 'utcMs'>, periodMs: 
 interface Entry {
   dueMs: number;
   readonly onDue: () => void;
+  readonly isOfGroup: boolean;
 }
 
 /**
@@ -37,19 +38,21 @@ export class Deadlines {
   private readonly entries = new Set<Entry>();
   private running: { readonly timer: Timer; readonly firesMs: number } | undefined;
   private runsDue = false;
+  private groupsDue = 0;
 
   constructor(clock: Clock, lateMs: number) {
     this.clock = clock;
     this.lateMs = lateMs;
   }
 
-  /** How many are set: about one for each group that is awake. */
-  get size(): number {
-    return this.entries.size;
+  /** Groups whose consensus has a deadline. */
+  get awakeGroups(): number {
+    return this.groupsDue;
   }
 
-  add(onDue: () => void): Deadline {
-    const entry: Entry = { dueMs: Number.POSITIVE_INFINITY, onDue };
+  /** `isOfGroup`: it is that of a group's consensus, and not of what runs on the group. */
+  add(onDue: () => void, { isOfGroup = false } = {}): Deadline {
+    const entry: Entry = { dueMs: Number.POSITIVE_INFINITY, onDue, isOfGroup };
     let isCancelled = false;
     return {
       set: (dueMs) => {
@@ -66,8 +69,10 @@ export class Deadlines {
   }
 
   private move(entry: Entry, dueMs: number): void {
+    const before = this.entries.size;
     if (dueMs === Number.POSITIVE_INFINITY) this.entries.delete(entry);
     else if (entry.dueMs === Number.POSITIVE_INFINITY) this.entries.add(entry);
+    if (entry.isOfGroup) this.groupsDue += this.entries.size - before;
     entry.dueMs = dueMs;
   }
 

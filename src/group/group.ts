@@ -75,7 +75,8 @@ export class Group<C extends Command, M extends StateMachine> {
     this.cutter = new LogCutter(parts);
     this.replicator = new Replicator(parts, this.snapshots);
     const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs()));
-    this.deadline = parts.deadlines.add(() => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick));
+    const onDue = (): void => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick);
+    this.deadline = parts.deadlines.add(onDue, { isOfGroup: true });
     this.seenRole = { role: core.role, term: core.term, leader: core.leader };
     inbox.open({
       turn: () => this.turn(),
@@ -350,7 +351,7 @@ export class Group<C extends Command, M extends StateMachine> {
   /** Heartbeats of hundreds of groups would leave a node no time for the work that lets them quiesce. */
   private get nextDeadlineMs(): number {
     const { core, deadlines, settings } = this.parts;
-    if (core.role !== 'leader' || deadlines.size <= LIMITS.awakeGroups) return core.nextDeadlineMs;
+    if (core.role !== 'leader' || deadlines.awakeGroups <= LIMITS.awakeGroups) return core.nextDeadlineMs;
     const periodMs = settings.electionTimeoutMs / LIMITS.leastHeartbeatsPerTimeout;
     if (periodMs <= settings.heartbeatIntervalMs) return core.nextDeadlineMs;
     return Math.ceil(core.nextDeadlineMs / periodMs) * periodMs;

@@ -19,6 +19,9 @@ import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
 import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.js';
 
+/** A node refuses a frame of more than 65,536 fields, and a message has up to ten of them beside its records. */
+const FRAME_MESSAGES = 4096;
+
 interface PendingForward {
   readonly bytes: number;
   resolve(proposed: Proposed): void;
@@ -82,7 +85,7 @@ export class OutboundStreams {
   deliver(request: proto.DeliverRequest, bytes: number): boolean {
     if (this.queuedBytes > 0 && this.queuedBytes + bytes > this.options.queueBytes) return false;
     this.queuedBytes += bytes;
-    if (this.frameBytes + bytes > LIMITS.appendMessageBytes) this.sendFrame();
+    if (this.frameBytes + bytes > LIMITS.appendMessageBytes || this.frame.length >= FRAME_MESSAGES) this.sendFrame();
     if (this.frame.length === 0) nextTick(() => this.sendUnlessWriting());
     this.frame.push(request);
     this.frameBytes += bytes;

@@ -91,3 +91,14 @@ test('after a stall, what has arrived is taken in before time counts', () => {
   passes(clock, 10);
   assert.equal(calls, 1);
 });
+
+test('only the deadlines of consensus count as groups that are awake', () => {
+  const deadlines = new Deadlines(new ManualClock(), 50);
+  const [one, other] = [1, 2].map(() => deadlines.add(() => undefined, { isOfGroup: true }));
+  deadlines.add(() => undefined).set(10);
+  for (const dueMs of [10, 20]) for (const each of [one, other]) each?.set(dueMs);
+  assert.equal(deadlines.awakeGroups, 2);
+  one?.set(Number.POSITIVE_INFINITY);
+  other?.cancel();
+  assert.equal(deadlines.awakeGroups, 0);
+});

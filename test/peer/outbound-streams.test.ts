@@ -204,6 +204,15 @@ test('messages that come up while a frame is being written share the next one', 
   assert.ok(frames <= 3, `${frames} frames`);
 });
 
+test('a full queue of heartbeats arrives, though it has more fields than a frame may', async (context) => {
+  const { a, b, two } = await pair(context, {});
+  let sent = 0;
+  while (a.links.send(two.actor, GROUP, heartbeat(sent + 1), [])) sent++;
+  assert.ok(sent > 16_000);
+  const arrived = (): number => b.received.filter(({ message }) => message.type === 'heartbeat').length;
+  await until(() => arrived() === sent, 'everything has arrived');
+});
+
 test('a node heartbeat says that the node is up, and nothing else', async (context) => {
   const heard: number[] = [];
   const { a, b, one, two } = await pair(context, { onHeard: (from) => void heard.push(from) });

@@ -93,7 +93,7 @@ test('a node with many groups awake sends their heartbeats less often, and no le
   };
   assert.equal(await perSecondWith(GROUPS), 1000 / SETTINGS.heartbeatIntervalMs);
   const least = (1000 * LIMITS.leastHeartbeatsPerTimeout) / SETTINGS.electionTimeoutMs;
-  assert.equal(await perSecondWith(LIMITS.awakeGroups + 1), least);
+  assert.equal(await perSecondWith(2 * LIMITS.awakeGroups), least);
 });
 
 test('all groups that a killed node led have another leader within 200 ms', async (context) => {

@@ -4,23 +4,28 @@ export interface Buffering {
   flush(): Promise<void>;
 }
 
+/** Flushing begins at this share of the bound: the rest is for what is written meanwhile. */
+const FLUSHING_SHARE = 0.75;
+/** Each holds one of libuv's threads, which all writes and reads need, and LevelDB does one after another. */
+const FLUSHES_AT_ONCE = 2;
+
 /**
  * Bounds what the open segments of all groups hold in LevelDB's memory. Each holds all that was written to it, so a
- * thousand streams would take as much as a thousand segments. Beyond the bound the largest are flushed, as by RocksDB's
+ * thousand streams would take as much as a thousand segments. Near the bound the largest are flushed, as by RocksDB's
  * write buffer manager.
  */
 export class WriteBuffers {
   private readonly limitBytes: number;
   private readonly buffered = new Map<Buffering, number>();
   private bytes = 0;
-  private flushing: Promise<unknown> = Promise.resolve();
+  private readonly flushing = new Set<Promise<void>>();
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes;
   }
 
   get isFull(): boolean {
-    return this.bytes > this.limitBytes;
+    return this.bytes > FLUSHING_SHARE * this.limitBytes;
   }
 
   wrote(database: Buffering, bytes: number): void {
@@ -34,18 +39,21 @@ export class WriteBuffers {
     this.buffered.delete(database);
   }
 
-  /**
-   * Begins to flush what is too much, and is called while nothing is being written. It waits only for the flushes of
-   * the call before, so that writes can't outrun them.
-   */
+  /** Begins flushes, and is called while nothing is being written. Only beyond the bound it waits for them. */
   async relieve(): Promise<void> {
-    await this.flushing;
-    const flushes: Promise<void>[] = [];
-    for (const [database] of [...this.buffered].sort(([, one], [, other]) => other - one)) {
-      if (!this.isFull) break;
-      this.forget(database);
-      flushes.push(database.flush());
+    this.beginFlushes();
+    while (this.bytes > this.limitBytes) {
+      await Promise.race(this.flushing);
+      this.beginFlushes();
     }
-    this.flushing = Promise.all(flushes);
+  }
+
+  private beginFlushes(): void {
+    while (this.isFull && this.flushing.size < FLUSHES_AT_ONCE) {
+      const [largest] = [...this.buffered].reduce((one, other) => (other[1] > one[1] ? other : one));
+      this.forget(largest);
+      const flush: Promise<void> = largest.flush().then(() => void this.flushing.delete(flush));
+      this.flushing.add(flush);
+    }
   }
 }

@@ -8,23 +8,25 @@ import { WriteBuffers } from '../../../src/storage/segment/write-buffers.js';
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from '../log/simulated-node.js';
 
-test('the largest buffers are flushed until the rest fits, and the next ones wait for these', async () => {
+test('the largest buffers are flushed, two at a time, and writes wait only beyond the bound', async () => {
   const buffers = new WriteBuffers(100);
   const flushing = new Map<number, () => void>();
   const write = (bytes: number): void =>
     buffers.wrote({ flush: () => new Promise((resolve) => flushing.set(bytes, resolve)) }, bytes);
-  for (const bytes of [30, 80, 10, 70]) write(bytes);
+  for (const bytes of [30, 80, 10, 70, 50]) write(bytes);
   await buffers.relieve();
   assert.deepEqual([...flushing.keys()], [80, 70]);
-  assert.equal(buffers.isFull, false);
 
-  write(90);
-  const relieved = buffers.relieve();
+  write(60);
+  let isRelieved = false;
+  const relieved = buffers.relieve().then(() => {
+    isRelieved = true;
+  });
   await turn();
-  assert.equal(flushing.has(90), false);
-  for (const end of flushing.values()) end();
+  assert.deepEqual([isRelieved, flushing.size], [false, 2]);
+  flushing.get(80)?.();
   await relieved;
-  assert.equal(flushing.has(90), true);
+  assert.deepEqual([...flushing.keys()], [80, 70, 60]);
 });
 
 const SEGMENT_BYTES = 256 * 1024;
@@ -53,7 +55,7 @@ test('many groups that take events hold a bounded amount in memory, and lose not
     }
   }
   const bound = LIMITS.bufferedSegments * SEGMENT_BYTES;
-  assert.ok(most > bound - SEGMENT_BYTES && most < bound + SEGMENT_BYTES, `${most} bytes`);
+  assert.ok(most > bound / 2 && most < bound, `${most} bytes`);
   node.crash(true);
   await node.until(node.start(SEGMENT_BYTES));
   for (const [group, { records }] of chains.entries())
