@@ -61,8 +61,11 @@ function youngBytes(): number {
 }
 
 const LOOK_MS = 8000;
-/** A process is busy where it takes this share of a processor between two looks, or grows by so much. */
-const BUSY_SHARE = 0.25;
+/**
+ * A process is busy where it takes this share of a processor between two looks, or grows by so much. A forced
+ * collection also discards optimised code, which slows a node with steady work by a third for some seconds.
+ */
+const BUSY_SHARE = 0.1;
 const BUSY_BYTES = 16 * 1024 * 1024;
 /** Counted from the last busy one. The later collection finds what time-outs have released since the first. */
 const COLLECTING_LOOKS = [2, 5];
