@@ -57,16 +57,18 @@ async function produce(side, { concurrency, batch }, isOver) {
 
 const CONSUMED_EVENTS = 1000 * BATCH_EVENTS;
 
-/** The same batches on both sides: how many events went together before depends on the speed. */
+/**
+ * The same batches on both sides: how many events went together before depends on the speed. As many follow them, so
+ * that they come from the disk, as nearly all do in bench/throughput.mjs.
+ */
 async function fill(side) {
   const batch = () => side.client.append(Array.from({ length: BATCH_EVENTS }, () => event(side.produced++)));
   side.consumeAfter = (await batch()).lastId;
-  for (let left = CONSUMED_EVENTS; left > 0; left -= 8 * BATCH_EVENTS)
+  for (let left = 2 * CONSUMED_EVENTS; left > 0; left -= 8 * BATCH_EVENTS)
     await Promise.all(Array.from({ length: 8 }, batch));
 }
 
 async function consume(side) {
-  if (side.consumeAfter === undefined) await fill(side);
   let events = 0;
   for await (const batch of side.client.readBatches({ startAfter: side.consumeAfter, limit: CONSUMED_EVENTS }))
     events += batch.length;
@@ -115,7 +117,13 @@ async function withNewClusters(loads, isFirst) {
       sides[which] = await startSide([resolve(import.meta.dirname, '..'), otherCheckout][which], 7200 + 100 * which);
     await warmUp(sides);
     const figures = [];
-    for (const { run } of loads) figures.push(await measurePair(sides, run));
+    for (const { prepare, run } of loads) {
+      for (const [which, side] of sides.entries()) {
+        runAlone(sides, which);
+        await prepare?.(side);
+      }
+      figures.push(await measurePair(sides, run));
+    }
     return figures;
   } finally {
     for (const { client, cluster } of sides.filter(Boolean)) {
@@ -137,7 +145,7 @@ const produceLoads = LOADS.map((load) => ({
 }));
 // Before the large loads: the nodes index what those have written for a long time after.
 const loads = produceLoads
-  .toSpliced(2, 0, { name: 'consume', run: consume })
+  .toSpliced(2, 0, { name: 'consume', prepare: fill, run: consume })
   .filter(({ name }) => wanted.length === 0 || wanted.some((part) => name.startsWith(part)));
 const byPair = [];
 for (let pair = 0; pair < Number(pairs); pair++) {
