@@ -16,21 +16,18 @@ const HALF_BYTES = 4 * 1024 * 1024;
 const HEAP_BYTES = 100 * 1024 * 1024;
 
 /**
- * Node.js 20 optimises a function after some ten thousand calls, and a node runs hundreds of small ones once for each
- * entry of the log: it was half as fast for its first minute of work. Later versions have a quicker tier in between,
- * and do not know this flag.
+ * A heap with less than this in use grows as V8 would have it. Buffers count towards its growth: with less room, a
+ * reader of old events causes a full collection for every 30 MB of them, and gets them half as fast.
  */
-export function optimiseEarly(): void {
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
-}
+const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 
 /** See {@link HEAP_BYTES}. */
 export function keepHeapBounded(): void {
-  setAfterCollections(() =>
-    getHeapStatistics().total_heap_size > HEAP_BYTES
-      ? '--optimize-for-size --heap-growing-percent=30'
-      : '--no-optimize-for-size --heap-growing-percent=100',
-  );
+  setAfterCollections(() => {
+    const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
+    if (totalBytes > HEAP_BYTES) return '--optimize-for-size --heap-growing-percent=30';
+    return `--no-optimize-for-size --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
+  });
 }
 
 /** After each collection V8 reads again how far the heap may grow: so that flag is chosen anew then. */
@@ -58,6 +55,15 @@ export function keepYoungGenerationSmall(): void {
 
 function youngBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0;
+}
+
+/**
+ * Node.js 20 optimises a function after some ten thousand calls, and a node runs hundreds of small ones once for each
+ * entry of the log: it was half as fast for its first minute of work. Later versions have a quicker tier in between,
+ * and do not know this flag.
+ */
+export function optimiseEarly(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
 }
 
 const LOOK_MS = 8000;
