@@ -129,7 +129,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     firstId: firstId || null,
     lastId: lastId || null,
     ...counts,
-    replicas: replicas.map(({ lag = null, ...replica }) => ({ ...replica, lag })),
+    replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
   };
 }
 

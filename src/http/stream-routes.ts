@@ -227,7 +227,7 @@ function infoToJson({
     settings: { maxEvents, maxBytes, maxAgeMs, schemas: byGlob, deadLetters, writer },
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
-    replicas: replicas.map(({ lag = null, ...replica }) => ({ ...replica, lag })),
+    replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
   };
 }
 

@@ -198,7 +198,7 @@ function replicasOf({ group }: Stream): proto.Replica[] {
       actorId: actor,
       leader: actor === group.leader,
       voter: !learners.includes(actor),
-      lag: matched && Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
+      lag: matched === undefined ? -1 : Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
     }))
     .sort((one, other) => one.actorId - other.actorId);
 }

@@ -49,7 +49,7 @@ export interface Replica {
   actorId: number;
   leader: boolean;
   voter: boolean;
-  lag?: number | undefined;
+  lag: number;
 }
 
 export interface CreateStreamRequest {
@@ -472,7 +472,7 @@ export const StreamInfo: MessageFns<StreamInfo> = {
 };
 
 function createBaseReplica(): Replica {
-  return { actorId: 0, leader: false, voter: false, lag: undefined };
+  return { actorId: 0, leader: false, voter: false, lag: 0 };
 }
 
 export const Replica: MessageFns<Replica> = {
@@ -486,8 +486,8 @@ export const Replica: MessageFns<Replica> = {
     if (message.voter !== false) {
       writer.uint32(24).bool(message.voter);
     }
-    if (message.lag !== undefined) {
-      writer.uint32(32).uint64(message.lag);
+    if (message.lag !== 0) {
+      writer.uint32(32).int64(message.lag);
     }
     return writer;
   },
@@ -534,7 +534,7 @@ export const Replica: MessageFns<Replica> = {
               break;
             }
 
-            message.lag = longToNumber(reader.uint64());
+            message.lag = longToNumber(reader.int64());
             continue;
           }
         }
