@@ -181,6 +181,9 @@ export class SegmentDatabase implements Buffering {
   }
 }
 
+/** Less than this is not worth a flush, however small segments are. */
+const BUFFERED_BYTES_MIN = 1024 * 1024;
+
 /** What LevelDB keeps in memory with each record. */
 const BUFFERED_ENTRY_BYTES = 50;
 
@@ -220,7 +223,7 @@ export class OpenDatabaseCache {
     limit: number = LIMITS.openSealedSegments,
     idleMs: number = LIMITS.sealedSegmentIdleMs,
   ) {
-    this.writeBuffers = new WriteBuffers(LIMITS.bufferedSegments * segmentBytes);
+    this.writeBuffers = new WriteBuffers(Math.max(BUFFERED_BYTES_MIN, LIMITS.bufferedSegments * segmentBytes));
     this.clock = clock;
     this.onFailure = onFailure;
     this.limit = limit;
