@@ -87,18 +87,18 @@ export class ClusterReconciler extends LeaderLoop {
    * The member that is to lead the cluster instead. A node that leaves might never hear that a group has committed
    * that: another leader has to take it out.
    */
-  private get successor(): Member | undefined {
+  private get successor(): Seat | undefined {
     const { cluster, self, others } = this.options;
-    const { members } = cluster.state;
     const candidates = this.isLeaving
-      ? standingOf(members).staying
+      ? standingOf(cluster.state.members).staying
       : successorsOf(cluster.state, CLUSTER_GROUP, self.actor);
-    const { voters } = cluster.group.membership;
-    return members.find(
-      (member) =>
-        candidates.includes(member.actor) &&
-        voters.includes(member.actor) &&
-        others().some((other) => sameSeat(other, member)),
+    // A seat of the configuration, not a member of the state: a node that replaces another one has no vote yet.
+    const { members: seats, voters } = cluster.group.membership;
+    return seats.find(
+      (seat) =>
+        candidates.includes(seat.actor) &&
+        voters.includes(seat.actor) &&
+        others().some((other) => sameSeat(other, seat)),
     );
   }
 }

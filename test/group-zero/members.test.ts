@@ -131,6 +131,31 @@ test('a node that takes the seat of the one that it was takes it in each group',
   }
 });
 
+test('a leader of group 0 that leaves does not hand over to a node that has yet to take its seat', async () => {
+  const cluster = await founded([4]);
+  const leader = await led(cluster);
+  const fourth = memberOf(actorId(4));
+  cluster.start(4);
+  void clusterOn(cluster, leader).takeIn(fourth, voucherOf(fourth));
+  await cluster.advance(2000);
+  const lost = present(
+    [1, 2, 3].find((actor) => actor !== leader),
+    'the first that could take over',
+  );
+  const successor: Member = { ...memberOf(actorId(lost)), instance: 'f'.repeat(32) };
+  cluster.crash(lost, 'refused');
+  cluster.emptyDisk(lost);
+  cluster.start(lost, successor);
+  // Group 0 is left last, so it keeps the former seat while the stream decides nothing.
+  cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
+  void clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), memberOf(actorId(lost)).instance);
+  await cluster.advance(100);
+  fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
+  await cluster.advanceUntil('another node leads', 5000, () => clusterOn(cluster, leader).group.role !== 'leader');
+  cluster.loses = () => false;
+  await cluster.advanceUntil('it is forgotten', 20_000, () => stateOn(cluster, 4).members.length === 3);
+});
+
 test('a leader that lags behind in group 0 takes out no member that it has not heard of', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
