@@ -8,6 +8,17 @@ export interface Deadline {
   cancel(): void;
 }
 
+/**
+ * The next multiple of a period by the time of day, as a time of the monotonic clock. All nodes do their regular work
+ * at these moments: an idle process pays more for waking up than for the work, and wakes once for all of it.
+ */
+export function nextTogetherMs(clock: Pick<Clock, 'nowMs' | 'utcMs'>, periodMs: number): number {
+  const utcMs = clock.utcMs();
+  // A timer that was set for this very multiple may fire a little early by the time of day.
+  const nextMs = (Math.floor(utcMs / periodMs + 0.1) + 1) * periodMs;
+  return clock.nowMs() + Math.ceil(nextMs - utcMs - 0.01);
+}
+
 interface Entry {
   dueMs: number;
   readonly onDue: () => void;

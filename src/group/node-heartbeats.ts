@@ -1,12 +1,12 @@
 import type { ActorId } from '../base/index.js';
-import type { Deadline, Deadlines } from './deadlines.js';
+import { type Deadline, type Deadlines, nextTogetherMs } from './deadlines.js';
 import type { Clock } from './ports.js';
 
 /** So many heartbeats of a node may be lost before it counts as silent. */
 const HEARTBEATS_PER_SILENCE = 3;
 
 export interface NodeHeartbeatsOptions {
-  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly clock: Pick<Clock, 'nowMs' | 'utcMs'>;
   readonly deadlines: Deadlines;
   /** A node that is not heard for so long has fallen silent. */
   readonly silenceMs: number;
@@ -59,6 +59,6 @@ export class NodeHeartbeats {
     // No node is heard: no group has quiesced, and there is nothing to watch.
     if (this.heardMs.size === 0) return;
     const silentMs = Math.min(...this.heardMs.values()) + silenceMs;
-    this.deadline.set(Math.min(silentMs, nowMs + silenceMs / HEARTBEATS_PER_SILENCE));
+    this.deadline.set(Math.min(silentMs, nextTogetherMs(clock, silenceMs / HEARTBEATS_PER_SILENCE)));
   }
 }

@@ -1,6 +1,6 @@
 import { type ActorId, LIMITS } from '../base/index.js';
 import type { ClockMessage } from '../wire/index.js';
-import type { Deadline, Deadlines } from './deadlines.js';
+import { type Deadline, type Deadlines, nextTogetherMs } from './deadlines.js';
 import type { Clock, LinkState } from './ports.js';
 
 /** A clock's time of day, UTC milliseconds: no earlier and no later than this. */
@@ -174,6 +174,6 @@ export class PeerClocks {
   private plan(): void {
     const { clock, checks } = this.options;
     const isHasty = [...this.peers.keys()].some((peer) => this.readingOf(peer) === undefined);
-    this.deadline.set(clock.nowMs() + (isHasty ? checks.askMs / HASTE : checks.askMs));
+    this.deadline.set(nextTogetherMs(clock, isHasty ? checks.askMs / HASTE : checks.askMs));
   }
 }

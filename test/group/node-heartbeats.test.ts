@@ -56,3 +56,15 @@ test('a node says three times per time of silence that it is alive, and nothing 
   assert.deepEqual(watching.after(10), ['1 present', 'heartbeat to 2']);
   assert.deepEqual(watching.after(600), ['heartbeat to 2', 'heartbeat to 2']);
 });
+
+test('nodes say it at the same times of day, whenever they have begun', () => {
+  const momentsAfter = (begunMs: number): number[] => {
+    const watching = new Watching();
+    watching.after(begunMs);
+    watching.heartbeats.heard(one);
+    watching.after(200 - begunMs);
+    return Array.from({ length: 60 }, (_, step) => step).filter(() => watching.after(10).length > 0);
+  };
+  assert.equal(momentsAfter(0).length, 2);
+  assert.deepEqual(momentsAfter(170), momentsAfter(0));
+});

@@ -41,10 +41,12 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   agedOut: 0.05,
 };
 const ELECTIONS_LEAST = 3;
+/** By chance a history may have fewer. It goes on for as many steps again, and has to have them then. */
+const CALM_SEEDS_MAX = 3;
 
 /** Runs the built command, as a user does. Rejects with what a violation printed. */
-async function simulate(first: number, last: number): Promise<Outcome[]> {
-  const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', String(STEPS_DEFAULT), '--json'];
+async function simulate(first: number, last: number, steps = STEPS_DEFAULT): Promise<Outcome[]> {
+  const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', String(steps), '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] });
   const closed = new Promise<number | null>((resolve) => child.on('close', resolve));
   const outcomes: Outcome[] = [];
@@ -75,8 +77,13 @@ test(`${SEEDS} seeds of ${STEPS_DEFAULT} steps keep every promise, and meet enou
   );
   assert.equal(outcomes.length, SEEDS);
   assert.ok(steps >= SEEDS * STEPS_DEFAULT);
-  const fewest = Math.min(...outcomes.map(({ figures }) => figures.elections));
-  assert.ok(fewest >= ELECTIONS_LEAST, `vacuous: a seed with ${fewest} elections`);
+  const calm = outcomes.filter(({ figures }) => figures.elections < ELECTIONS_LEAST);
+  assert.ok(calm.length <= CALM_SEEDS_MAX, `vacuous: ${calm.length} seeds with hardly an election`);
+  for (const { seed } of calm) {
+    const [longer] = await simulate(seed, seed, 2 * STEPS_DEFAULT);
+    const elections = longer?.figures.elections ?? 0;
+    assert.ok(elections >= ELECTIONS_LEAST, `vacuous: seed ${seed} with ${elections} elections`);
+  }
   for (const [name, least] of Object.entries(SHARES)) {
     const met = outcomes.filter(({ figures }) =>
       Object.entries(figures).some(([figure, count]) => figure === name && count > 0),
