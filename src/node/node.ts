@@ -1,4 +1,5 @@
 import { FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
+import { CLUSTER_GROUP } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, handOver, type Service } from '../service/index.js';
@@ -104,11 +105,7 @@ export class FlotillaNode implements Inside {
     this.status?.stop();
     this.forming.abort();
     this.doors.setServing(false);
-    const groups = [...(this.member?.replication.groups.all ?? [])];
-    for (const group of groups) group.leave();
-    const handedOver = await Promise.all(groups.map((group) => handOver(group, this.parts.config.electionTimeoutMs)));
-    // Producers have just heard who leads, and go there by themselves.
-    if (handedOver.includes(true)) await within(LIMITS.changeOverMs, this.service.intake.settled());
+    await this.handOverAll();
     if (this.phase === 'leaving') this.phase = 'stopping';
     const refusal = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; nothing was proposed: use another node');
     await this.doors.drain(refusal);
@@ -117,6 +114,18 @@ export class FlotillaNode implements Inside {
     await this.close();
     logger.info({}, 'stopped');
     this.end({});
+  }
+
+  /** Group 0 goes last: its election would hold up those that producers wait for, on the same disks. */
+  private async handOverAll(): Promise<void> {
+    const groups = [...(this.member?.replication.groups.all ?? [])];
+    const { electionTimeoutMs } = this.parts.config;
+    for (const group of groups) group.leave();
+    const streams = groups.filter(({ id }) => id !== CLUSTER_GROUP);
+    const handedOver = await Promise.all(streams.map((group) => handOver(group, electionTimeoutMs)));
+    // Producers have just heard who leads, and go there by themselves.
+    if (handedOver.includes(true)) await within(LIMITS.changeOverMs, this.service.intake.settled());
+    if (this.member !== undefined) await handOver(this.member.replication.cluster.group, electionTimeoutMs);
   }
 
   /**
