@@ -9,11 +9,10 @@ import {
   sameSeat,
   type Voucher,
 } from '../base/index.js';
-import type { Clock, Group, MachineOptions } from '../group/index.js';
+import type { Clock, Group } from '../group/index.js';
 import {
   type ApiKey,
   type CatalogueEntry,
-  CLUSTER_KIND,
   type ClusterCommand,
   type ClusterMachine,
   type ClusterState,
@@ -34,16 +33,8 @@ export const CLUSTER_GROUP = groupId(0);
 /** What stands for a stream's name in the incarnation of group 0; no stream has it. */
 export const CLUSTER_GROUP_NAME = '';
 
-/** What runs on the cluster's group. */
-export const ON_CLUSTER_GROUP: MachineOptions<ClusterCommand, ClusterMachine> = {
-  kind: CLUSTER_KIND,
-  forward: async () => {
-    throw new FlotillaError('NOT_LEADER', 'this node does not lead the cluster; nothing was proposed: ask the leader');
-  },
-};
-
 export interface ClusterOptions {
-  /** It was made with `ON_CLUSTER_GROUP`, and has not begun. */
+  /** It has not begun. */
   readonly group: Group<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
 }

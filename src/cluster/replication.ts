@@ -13,7 +13,7 @@ import {
   type StreamStorage,
 } from '../stream/index.js';
 import { AwayReconciler } from './away-reconciler.js';
-import { CLUSTER_GROUP, Cluster, ON_CLUSTER_GROUP } from './cluster.js';
+import { CLUSTER_GROUP, Cluster } from './cluster.js';
 import { ClusterReconciler, type Speaker } from './cluster-reconciler.js';
 import { LeaderReconciler } from './leader-reconciler.js';
 import { Copying, MembershipReconciler, names } from './membership-reconciler.js';
@@ -83,7 +83,7 @@ export class Replication {
     const { self, storage, clock, hosted } = options;
     this.options = options;
     this.groups = new GroupHost({ ...options, self: self.actor, instance: self.instance });
-    this.cluster = new Cluster({ group: this.groups.add(hosted(CLUSTER_GROUP), ON_CLUSTER_GROUP), clock });
+    this.cluster = new Cluster({ group: this.groups.add(hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
     this.streams = new StreamHost({ ...options, groups: this.groups });
     // Streams go on without a leader of the cluster. Only a stream of which a crash has made this node forget waits for
     // the catalogue, which has its first settings.

@@ -1,5 +1,5 @@
 import type { ActorId, GroupId, Random } from '../base/index.js';
-import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
+import type { Command, MachineKind, StateMachine } from '../machine/index.js';
 import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
 import { AppliedState } from './applied-state.js';
 import type { Campaigns } from './campaigns.js';
@@ -8,7 +8,7 @@ import { GroupTime } from './group-time.js';
 import { HotLog } from './hot-log.js';
 import { Inbox } from './inbox.js';
 import type { ClockReadings } from './peer-clocks.js';
-import type { Clock, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
+import type { Clock, CommandTransport, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
 import { ReadIndexes } from './read-indexes.js';
 import type { CacheBudget } from './record-cache.js';
 import { IndexWaiters, RoleWaiters } from './waiters.js';
@@ -48,8 +48,8 @@ export interface OwnOptions {
 /** What runs on a group. */
 export interface MachineOptions<C extends Command, M extends StateMachine> {
   readonly kind: MachineKind<C, M>;
-  /** Hands a command to the leader, which is another node. Rejections as in `Group.submit`. */
-  readonly forward: (leader: ActorId, command: C) => Promise<Proposed>;
+  /** Absent: only the leader takes commands. */
+  readonly toLeader?: CommandTransport<C>;
 }
 
 export interface GroupOptions<C extends Command, M extends StateMachine> extends OwnOptions, MachineOptions<C, M> {

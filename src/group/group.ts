@@ -19,7 +19,7 @@ import type { GroupTime } from './group-time.js';
 import { LogCutter } from './log-cutter.js';
 import { Members } from './members.js';
 import type { LinkState } from './ports.js';
-import { noLeader, nothingProposed } from './proposals.js';
+import { noLeader, nothingProposed, notLeader } from './proposals.js';
 import { Proposer } from './proposer.js';
 import { Replicator } from './replicator.js';
 import { Snapshots } from './snapshots.js';
@@ -187,12 +187,13 @@ export class Group<C extends Command, M extends StateMachine> {
   }
 
   private async forward(command: C): Promise<Proposed> {
-    const { core, clock, inbox } = this.parts;
+    const { core, clock, inbox, toLeader } = this.parts;
     const { leader } = core;
+    if (toLeader === undefined) throw notLeader();
     if (leader === undefined) throw noLeader();
     if (core.isLeaderOverdue(clock.nowMs())) return await this.proposer.awaitLeader(command);
     if (core.isQuiesced) inbox.post(() => core.expectLeader(clock.nowMs()));
-    const proposed = await this.parts.forward(leader, command);
+    const proposed = await toLeader.forward(leader, this.id, command);
     await this.hearCommitted(proposed);
     return proposed;
   }

@@ -1,12 +1,12 @@
 export type { StateMachine } from '../machine/index.js';
+export { Arrivals } from './arrivals.js';
 export { type Deadline, Deadlines } from './deadlines.js';
 export { Group } from './group.js';
 export { GroupHost, type GroupHostOptions, type HostedGroup } from './group-host.js';
-export type { ActiveVersion, MachineOptions, OwnOptions } from './group-parts.js';
+export type { ActiveVersion, OwnOptions } from './group-parts.js';
 export { type ClockVerdict, GroupTime, trustMs } from './group-time.js';
 export * from './peer-clocks.js';
 export * from './ports.js';
 export { CacheBudget } from './record-cache.js';
 export { Semaphore } from './semaphore.js';
 export { systemClock } from './system-clock.js';
-export { IndexWaiters } from './waiters.js';

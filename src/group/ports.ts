@@ -1,5 +1,5 @@
 import type { ActorId, Counter, FlotillaError, GroupId, LogIndex, Seat, TimeBound } from '../base/index.js';
-import type { MachineKind, StateMachine } from '../machine/index.js';
+import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
 import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
 import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
 
@@ -157,6 +157,15 @@ export interface UnfinishedGroup {
 export interface PeerTransport {
   /** False where the link is down: the message is dropped. `records` belong to an append. */
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean;
+}
+
+/** Commands to the leaders on other nodes. */
+export interface CommandTransport<C extends Command> {
+  /**
+   * Hands a command to the leader. Rejects with NOT_LEADER, NO_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS where it was
+   * certainly not proposed, and with OUTCOME_UNKNOWN where that can't be said.
+   */
+  forward(to: ActorId, group: GroupId, command: C): Promise<Proposed>;
 }
 
 /** What a node says to another beside the messages of its groups. */

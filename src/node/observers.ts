@@ -2,7 +2,7 @@ import type { ActorId, GroupId } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import type { GroupObserver, Logger } from '../group/index.js';
-import { lagOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
+import { forwardedBatchOf, lagOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
 import type { PeerLinks } from '../peer/index.js';
 import { roleOf } from '../service/index.js';
 import type { HealingObserver, SpaceGuard } from '../storage/index.js';
@@ -85,7 +85,8 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
       metrics.messagesSent.inc({ type: message.type });
       return links.send(to, group, message, records);
     },
-    forward: (to, group, batch) => {
+    forward: (to, group, command) => {
+      const batch = forwardedBatchOf(command);
       metrics.forwarded.inc();
       return links.forward(to, group, batch);
     },

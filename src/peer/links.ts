@@ -8,11 +8,11 @@ import {
   type Member,
   type Seat,
 } from '../base/index.js';
-import type { LinkState, RecordSource } from '../group/index.js';
+import type { GroupsTransport, LinkState, RecordSource } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { Message } from '../raft/index.js';
 import { RpcClient } from '../rpc/index.js';
-import type { NodeTransport, SubmittedBatch } from '../stream/index.js';
+import type { SubmittedBatch } from '../stream/index.js';
 import {
   type ClockMessage,
   clockMessageToProto,
@@ -48,7 +48,7 @@ const MESSAGE_BYTES = 64;
  * The links to all other members. A node talks on the connections that it has dialled itself and listens on those that
  * others have: each direction of a pair fails, and is dialled again, by itself. See docs/internals/links.md.
  */
-export class PeerLinks implements NodeTransport, RecordSource {
+export class PeerLinks implements GroupsTransport, RecordSource {
   private readonly options: PeerLinksOptions;
   readonly server: PeerServer;
   private readonly streams: InboundStreams;
@@ -163,6 +163,7 @@ export class PeerLinks implements NodeTransport, RecordSource {
     this.peers.get(to)?.control.streams?.deliver(clockMessageToProto(message), MESSAGE_BYTES);
   }
 
+  /** Hands a batch to the leader. Rejects as `CommandTransport.forward` does. */
   async forward(to: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed> {
     const proposed = this.peers.get(to)?.bulk.streams?.forward(group, batch);
     if (proposed !== undefined) return await proposed;

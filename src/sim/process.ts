@@ -2,6 +2,7 @@ import { type ActorId, FlotillaError, type GroupId, type Member, type Random, ty
 import { type Cluster, Replication, type ReplicationOptions, type Speaker } from '../cluster/index.js';
 import type { Clock, ClockChecks, LinkState, Logger } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
+import { forwardedBatchOf } from '../machine/stream/index.js';
 import { mayHear, mayTell } from '../peer/index.js';
 import type { Message } from '../raft/index.js';
 import { DEFAULT_GROUP, type NodeTransport, type Stream, type SubmittedBatch } from '../stream/index.js';
@@ -262,7 +263,8 @@ export class Process {
         if (peer === undefined || !mayTell(message, peer, this.groups?.seatOf(group, to))) return false;
         return links.send({ ...envelope(to), group, message, records });
       },
-      forward: async (to, group, batch) => {
+      forward: async (to, group, command) => {
+        const batch = forwardedBatchOf(command);
         if (openTo(to) !== undefined) return await links.forward(to, { group, batch });
         throw new FlotillaError('NO_LEADER', 'the link to the leader is down; the batch was not proposed');
       },

@@ -1,8 +1,8 @@
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
 import type { AppendCondition, EventId, NamespaceFilter, ProducerStamp } from '../event/index.js';
-import type { GroupLog, GroupsEvents, GroupsTransport, Storage } from '../group/index.js';
+import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
-import type { Webhook, WebhookAttempt } from '../machine/stream/index.js';
+import type { StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
 import type { EventJson, GatheredEvents, LogRecord, PackedBody } from '../wire/index.js';
 
 /** Committed records of a log, as a node has them. */
@@ -140,22 +140,12 @@ export interface SubmittedBatch extends BatchTerms {
   readonly isOwn?: boolean;
 }
 
-/** Batches to the leaders on other nodes. */
-export interface BatchTransport {
-  /**
-   * Hands a batch to the leader. Rejects with NOT_LEADER, NO_LEADER, SHUTTING_DOWN
-   * or TOO_MANY_REQUESTS where it was certainly not proposed, with
-   * OUTCOME_UNKNOWN where that can't be said.
-   */
-  forward(to: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed>;
-}
-
 /** What a node says to another. */
-export interface NodeTransport extends GroupsTransport, BatchTransport {}
+export interface NodeTransport extends GroupsTransport, CommandTransport<StreamCommand> {}
 
 /** What the links bring in. */
 export interface PeerEvents extends GroupsEvents {
-  /** A batch that `from` took in. Rejections as in {@link BatchTransport.forward}. */
+  /** A batch that `from` took in. Rejections as in {@link CommandTransport.forward}. */
   onForward(from: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed>;
 }
 

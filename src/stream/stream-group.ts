@@ -1,15 +1,9 @@
 import { createHash } from 'node:crypto';
-import { FlotillaError, type GroupId, groupId, logIndex, type Random } from '../base/index.js';
-import type { Clock, Deadlines, Group, MachineOptions } from '../group/index.js';
-import {
-  type InitialSettings,
-  type LogBegin,
-  STREAM_KIND,
-  type StreamCommand,
-  type StreamMachine,
-} from '../machine/stream/index.js';
+import { type FlotillaError, groupId, logIndex, type Random } from '../base/index.js';
+import type { Clock, Deadlines, Group } from '../group/index.js';
+import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
-import type { BatchTransport, StreamLog, WebhookTransport } from './ports.js';
+import type { StreamLog, WebhookTransport } from './ports.js';
 import type { ReadTurns } from './read-turns.js';
 import type { UnheardBatches } from './unheard-batches.js';
 
@@ -36,7 +30,7 @@ export interface StreamsBudget {
 }
 
 export interface StreamOptions {
-  /** It was made with {@link streamOn}, and has not begun. */
+  /** It has not begun. */
   readonly group: StreamGroup;
   readonly stored: StreamLog;
   readonly clock: Clock;
@@ -52,23 +46,6 @@ export interface StreamOptions {
   readonly retentionCheckMs?: number;
   readonly streamObserver?: StreamObserver;
   readonly onFatal: (error: unknown) => void;
-}
-
-/** What runs on the group of a stream, and how its batches get to the leader. */
-export function streamOn(group: GroupId, transport: BatchTransport): MachineOptions<StreamCommand, StreamMachine> {
-  return {
-    kind: STREAM_KIND,
-    forward: async (leader, command) => {
-      // The progress of a consumer group is its leader's: what another knows of it is another's.
-      if (command.kind === 'events' && command.progress === undefined) {
-        const { body, check, stamp, guard } = command;
-        // What was found here does not count there: the leader gets what was sent.
-        const batch = { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };
-        return await transport.forward(leader, group, batch);
-      }
-      throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream; nothing was proposed: ask the leader');
-    },
-  };
 }
 
 /**

@@ -1,17 +1,18 @@
 import { type ActorId, FlotillaError, type GroupId, type Random } from '../base/index.js';
-import type { Clock, GroupHost, OwnOptions } from '../group/index.js';
+import type { Clock, CommandTransport, GroupHost, OwnOptions } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
+import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
-import type { BatchTransport, StreamStorage, SubmittedBatch } from './ports.js';
+import type { StreamStorage, SubmittedBatch } from './ports.js';
 import { ReadTurns } from './read-turns.js';
 import { Stream } from './stream.js';
-import { type StreamOptions, type StreamsBudget, streamOn } from './stream-group.js';
+import type { StreamOptions, StreamsBudget } from './stream-group.js';
 import { UnheardBatches } from './unheard-batches.js';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;
   readonly storage: StreamStorage;
-  readonly transport: BatchTransport;
+  readonly transport: CommandTransport<StreamCommand>;
   readonly clock: Clock;
   readonly random: Random;
   readonly onFatal: (error: unknown) => void;
@@ -40,7 +41,7 @@ export class StreamHost {
   /** Adds a stream with a group that is in the storage. */
   add(hosted: HostedStream): Stream {
     const { groups, storage, transport } = this.options;
-    const group = groups.add(hosted, streamOn(hosted.group, transport));
+    const group = groups.add(hosted, { kind: STREAM_KIND, toLeader: transport });
     const { deadlines, electionTimeoutMs } = groups;
     const shared = { ...this.options, budget: this.budget, deadlines, electionTimeoutMs };
     const stream = new Stream({ ...shared, ...hosted, group, stored: storage.group(group.id) });

@@ -1,5 +1,6 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import { DEAD_LETTERS_FLAG, type Event, type NamespaceFilter, type NewEvent, NO_PRODUCER } from '../event/index.js';
+import { Arrivals } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
@@ -21,7 +22,6 @@ import {
   type ValidationChanges,
 } from '../machine/stream/index.js';
 import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
-import { Arrivals } from './arrivals.js';
 import { BatchLine } from './batch-line.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
@@ -62,7 +62,7 @@ export interface NamespaceReads {
 export class Stream {
   readonly group: StreamGroup;
   /** What is committed from now on, for tails. */
-  readonly arrivals: Pick<Arrivals, 'reached'>;
+  readonly arrivals: Arrivals;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
@@ -93,8 +93,7 @@ export class Stream {
     const subscribers = new Subscribers(group);
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
-    const arrivals = new Arrivals(options);
-    this.arrivals = arrivals;
+    this.arrivals = new Arrivals(options);
     const retention = new Retention(options);
     const logTime = new LogTimeKeeper(options);
     let { firstCounter } = this.state.begin;
@@ -102,7 +101,6 @@ export class Stream {
       turned: () => {
         const { appliedIndex, begin } = this.state;
         positions.note(clock.nowMs(), appliedIndex);
-        arrivals.notice();
         retention.notice();
         consumers.notice();
         webhooks.notice();
@@ -112,7 +110,6 @@ export class Stream {
       },
       clocksCompared: () => logTime.check(),
       stopped: () => {
-        arrivals.stop();
         retention.stop();
         webhooks.stop();
         consumers.stop();

@@ -178,7 +178,7 @@ class SumCluster {
       group: GROUP,
       observer: new Observed(),
       kind: SUM_KIND,
-      forward: (leader, command) => this.group(leader).propose(command),
+      toLeader: { forward: (leader, _, command) => this.group(leader).propose(command) },
     });
     this.nodes.set(self, { group, clock });
     group.start();

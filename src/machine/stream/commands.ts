@@ -1,7 +1,7 @@
 import {
   type ActorId,
   type Counter,
-  type FlotillaError,
+  FlotillaError,
   invalidArgument,
   type LogIndex,
   type Term,
@@ -206,6 +206,16 @@ export interface GroupCommand extends Command {
 
 /** What can be proposed to a stream's group. */
 export type StreamCommand = AppendCommand | OpenCommand | GroupCommand | ChangeSettingsCommand | StateCommand;
+
+/** What the leader gets of a command that another node has taken in. Throws NOT_LEADER where none may pass it on. */
+export function forwardedBatchOf(command: StreamCommand) {
+  // The progress of a consumer group counts only where the leader has made it.
+  if (command.kind !== 'events' || command.progress !== undefined)
+    throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream; nothing was proposed: ask the leader');
+  const { body, check, stamp, guard } = command;
+  // What was found here does not count there: the leader gets what was sent.
+  return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };
+}
 
 export type NewAppend = Pick<AppendCommand, 'body'> &
   Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress' | 'isOwn'>>;

@@ -1,24 +1,36 @@
 import { FlotillaError, type LogIndex } from '../base/index.js';
-import { type Deadline, IndexWaiters } from '../group/index.js';
-import type { StreamOptions } from './stream-group.js';
+import type { Command, StateMachine } from '../machine/index.js';
+import type { Deadline, Deadlines } from './deadlines.js';
+import type { Group } from './group.js';
+import type { Clock } from './ports.js';
+import { IndexWaiters } from './waiters.js';
+
+export interface ArrivalsOptions {
+  /** It has not begun. */
+  readonly group: Pick<Group<Command, StateMachine>, 'commitIndex' | 'isInTouch' | 'listen'>;
+  readonly clock: Clock;
+  readonly deadlines: Deadlines;
+  readonly electionTimeoutMs: number;
+}
 
 /**
  * Tails wait here for what is committed next. Once this node has been out of touch with a leader for longer than an
  * election takes, they are told so: the others may go on without it, and only the reader can go there.
  */
 export class Arrivals {
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'electionTimeoutMs'>;
+  private readonly options: ArrivalsOptions;
   private readonly waiters: IndexWaiters;
   private readonly deadline: Deadline;
   private leadership: 'known' | 'missed' | 'gone' = 'known';
 
-  constructor(options: Arrivals['options'] & Pick<StreamOptions, 'deadlines'>) {
+  constructor(options: ArrivalsOptions) {
     this.options = options;
     this.waiters = new IndexWaiters(options.group.commitIndex);
     this.deadline = options.deadlines.add(() => {
       this.leadership = 'gone';
       this.waiters.rejectAll(leaderless());
     });
+    options.group.listen({ turned: () => this.notice(), stopped: () => this.stop() });
   }
 
   /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
@@ -28,7 +40,7 @@ export class Arrivals {
   }
 
   /** Something may have changed. Called often. */
-  notice(): void {
+  private notice(): void {
     const { group, clock, electionTimeoutMs } = this.options;
     this.waiters.advance(group.commitIndex);
     const isKnown = group.isInTouch;
@@ -37,7 +49,7 @@ export class Arrivals {
     this.deadline.set(isKnown ? Number.POSITIVE_INFINITY : clock.nowMs() + electionTimeoutMs / 4);
   }
 
-  stop(): void {
+  private stop(): void {
     this.deadline.cancel();
     this.waiters.stop();
   }
