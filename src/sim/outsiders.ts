@@ -50,6 +50,7 @@ export class Outsiders {
           from: victim.actor,
           speaker: victim.speaker,
           to: target.actor,
+          wanted: target.speaker.instance,
           group: DEFAULT_GROUP,
           message,
           records: [],

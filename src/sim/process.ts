@@ -80,13 +80,15 @@ export interface Packet {
   /** The node that says it: its actor id may have been another's before. */
   readonly speaker: Seat;
   readonly to: ActorId;
+  /** The instance that the sender's link leads to: another node of that actor id would have refused the link. */
+  readonly wanted: string;
   readonly group: GroupId;
   readonly message: Message;
   readonly records: readonly LogRecord[];
 }
 
 /** Says that its sender's node lives, in the place of all groups that have quiesced. */
-export interface NodeHeartbeat extends Pick<Packet, 'from' | 'speaker' | 'to'> {
+export interface NodeHeartbeat extends Pick<Packet, 'from' | 'speaker' | 'to' | 'wanted'> {
   readonly message: undefined;
 }
 
@@ -207,7 +209,7 @@ export class Process {
 
   receive(letter: Letter): void {
     const { groups } = this;
-    if (groups === undefined) return;
+    if (groups === undefined || letter.wanted !== this.host.speaker.instance) return;
     const { from, speaker, message } = letter;
     groups.onHeard(from);
     if (message !== undefined && mayHear(message, speaker, groups.seatOf(letter.group, from)))
@@ -252,7 +254,7 @@ export class Process {
   private transport(): NodeTransport {
     const { links } = this.options;
     const { speaker } = this.host;
-    const envelope = (to: ActorId) => ({ from: speaker.actor, speaker, to });
+    const envelope = (peer: Speaker) => ({ from: speaker.actor, speaker, to: peer.actor, wanted: peer.instance });
     const openTo = (to: ActorId): Speaker | undefined => {
       const peer = this.peers.get(to);
       return this.isAlive && peer?.state === 'open' ? peer.speaker : undefined;
@@ -261,7 +263,7 @@ export class Process {
       send: (to, group, message, records) => {
         const peer = openTo(to);
         if (peer === undefined || !mayTell(message, peer, this.groups?.seatOf(group, to))) return false;
-        return links.send({ ...envelope(to), group, message, records });
+        return links.send({ ...envelope(peer), group, message, records });
       },
       forward: async (to, group, command) => {
         const batch = forwardedBatchOf(command);
@@ -269,7 +271,8 @@ export class Process {
         throw new FlotillaError('NO_LEADER', 'the link to the leader is down; the batch was not proposed');
       },
       heartbeat: (to) => {
-        if (openTo(to) !== undefined) links.send({ ...envelope(to), message: undefined });
+        const peer = openTo(to);
+        if (peer !== undefined) links.send({ ...envelope(peer), message: undefined });
       },
       tellClock: (to, message) => {
         if (openTo(to) !== undefined) links.tellClock(to, message);
