@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import { pipeline, Readable, type Transform, type Writable } from 'node:stream';
+import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
 import zlib from 'node:zlib';
 import { invalidArgument } from '../base/index.js';
 
@@ -62,7 +62,8 @@ export function acceptsGzip({ 'accept-encoding': accepted = '' }: IncomingHttpHe
 /** What is written to it goes to the response. */
 export function gzipTo(response: ServerResponse): Writable {
   const gzip = zlib.createGzip({ level: zlib.constants.Z_BEST_SPEED });
-  // Where the caller leaves, the response tells.
-  pipeline(gzip, response, () => undefined);
+  // `pipeline` would give the response more listeners than Node.js takes without a warning in the log.
+  gzip.on('error', () => response.destroy()).pipe(response);
+  finished(response, () => gzip.destroy());
   return gzip;
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { withCluster, withReadyCluster } from '../support/cluster.js';
 import { append, type ClusterNode, newEvent, readThrough } from '../support/cluster-node.js';
@@ -28,6 +29,18 @@ const FAMILIES: Readonly<Record<string, 'counter' | 'gauge' | 'histogram'>> = {
   process_resident_memory_bytes: 'gauge',
   process_cpu_seconds_total: 'counter',
 };
+
+test(
+  'a scrape that is compressed, as those of Prometheus are, leaves no warning of Node.js in the log',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const node = cluster.node(1);
+    const response = await fetch(`http://127.0.0.1:${node.port + 1000}/metrics`);
+    assert.equal(response.headers.get('content-encoding'), 'gzip');
+    assert.match(await response.text(), /^flotilla_streams/m);
+    await node.kill('SIGTERM');
+    assert.doesNotMatch(readFileSync(node.logPath, 'utf8'), /^\(node:/m);
+  }),
+);
 
 test(
   '/metrics of every node has what is promised, with values that fit what happened',
