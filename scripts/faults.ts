@@ -287,7 +287,7 @@ async function isReady(node: ClusterNode): Promise<boolean> {
 /** Also where it has ended: others may have filled the disk before it looked. */
 async function isShort(node: ClusterNode): Promise<boolean> {
   if (!node.running) return true;
-  return /^flotilla_disk_room\{state="ample"\} 0$/m.test((await node.http('/metrics'))?.text ?? '');
+  return /^flotilla_disk_pressure\{state="ok"\} 0$/m.test((await node.http('/metrics'))?.text ?? '');
 }
 
 async function sync(_: Cluster, rounds: number): Promise<void> {
