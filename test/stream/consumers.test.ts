@@ -209,6 +209,22 @@ test('what waits for its next attempt goes on waiting under another leader, and 
   assert.deepEqual(data(), ['2 1', '0 2']);
 });
 
+test('a pause does not grow under another leader where the clock of the former one was ahead', async () => {
+  const cluster = await withGroup();
+  void cluster.stream(1).submit(batch(1));
+  await cluster.commitIsKnown();
+  const member = await join(cluster, 1, 1);
+  cluster.node(1).clock.utcOffsetMs = 3_600_000;
+  void member.seat.settle({ ...NOTHING, refused: [{ id: member.deliveries[0]?.id ?? 0, retryMs: 5000 }] });
+  await cluster.commitIsKnown();
+  cluster.crash(1);
+  await cluster.elect(2);
+  const next = await join(cluster, 2, 1);
+  assert.equal(next.deliveries.length, 0);
+  await cluster.advance(5000);
+  assert.equal(next.deliveries[0]?.attempt, 2);
+});
+
 test('a group passes events that its filter leaves out, although no member has anything to answer', async () => {
   const cluster = await withGroup({ filter: { ...GROUP_SETTINGS.filter, globs: ['/none'] } });
   await join(cluster, 1, 1);

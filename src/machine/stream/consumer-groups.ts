@@ -27,8 +27,11 @@ export interface GroupSettings {
 /** Counters of events, first and last, both included. */
 export type CounterRange = readonly [first: number, last: number];
 
-/** An event of which attempts have failed: its counter, how many, and when the next may begin, UTC milliseconds. */
-export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number];
+/**
+ * An event of which attempts have failed: its counter, how many, when the next may begin (UTC milliseconds, by the
+ * clock of the leader then), and how long that pause is.
+ */
+export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
 
 /** How far a consumer group has come on its stream, the same on every node. */
 export interface ConsumerGroup extends WebhookState {

@@ -125,7 +125,7 @@ export class Runner {
           const failure = failed.size === 0 ? undefined : failed.get(each.key);
           each.attempts = failure?.[1] ?? 0;
           // What waits for its next attempt goes on doing so under another leader.
-          const pauseMs = failure === undefined ? 0 : failure[2] - this.options.clock.utcMs();
+          const pauseMs = failure === undefined ? 0 : pauseLeftMs(failure, this.options.clock);
           if (this.lanes.add(each, pauseMs > 0)) this.againAfter(pauseMs, each);
         }
         this.plan();
@@ -278,7 +278,7 @@ export class Runner {
       return this.park(open, parkedFor ?? `not acknowledged in ${open.attempts} attempts`, report);
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (open.attempts - 1));
     const pauseMs = retryMs ?? backoffMs;
-    const failed: FailedEvent = [open.key, open.attempts, this.options.clock.utcMs() + pauseMs];
+    const failed: FailedEvent = [open.key, open.attempts, this.options.clock.utcMs() + pauseMs, pauseMs];
     const noted = this.progress.note({ settled: [], failed: [failed], acknowledged: 0, parked: 0, report });
     this.againAfter(pauseMs, open);
     return noted;
@@ -353,6 +353,11 @@ export class Runner {
     }
     this.watch();
   }
+}
+
+/** Never more than the whole pause: the clock that has planned its end may have been years ahead. */
+function pauseLeftMs([, , retryMs, pauseMs]: FailedEvent, clock: Clock): number {
+  return Math.min(retryMs - clock.utcMs(), pauseMs);
 }
 
 /** Answers nearly always come in the order of their deliveries. */

@@ -45,7 +45,7 @@ test('what is settled is what was said to be, however it came, and is kept in as
           ...nothing,
           position,
           settled: ranges.map(([first, more]) => [first, first + more] as const),
-          failed: counters.map((counter) => [counter, 1, 0] as const),
+          failed: counters.map((counter) => [counter, 1, 0, 0] as const),
         };
         groups.progress(progress);
         for (let counter = 1; counter <= position; counter++) settled.add(counter);
@@ -110,8 +110,8 @@ test('parked events are replayed or dropped once, and a replayed one is done wit
     [groups.get('a')?.parked, groups.get('a')?.unparked, groups.get('a')?.replays],
     [0, [[6, 8]], [[6, 7]]],
   );
-  groups.progress({ ...nothing, position: 12, failed: [[7, 1, 0]] });
-  assert.deepEqual(groups.get('a')?.failed, [[7, 1, 0]], 'its attempts count, although it lies below the position');
+  groups.progress({ ...nothing, position: 12, failed: [[7, 1, 0, 0]] });
+  assert.deepEqual(groups.get('a')?.failed, [[7, 1, 0, 0]], 'its attempts count, although it lies below the position');
   groups.progress({ ...nothing, replayed: [[6, 6]] });
   groups.progress({ ...nothing, replayed: [[7, 7]] });
   assert.deepEqual([groups.get('a')?.replays, groups.get('a')?.failed], [[], []]);

@@ -159,7 +159,7 @@ test('a state has the last attempts of each webhook, and why it is paused', () =
       ...progress,
       group,
       generation,
-      failed: [[1, 1, 0]],
+      failed: [[1, 1, 0, 0]],
       reports: [{ attempt: { ...attempt, status }, pausedFor }],
     });
   for (let status = 1; status <= LIMITS.webhookAttempts + 5; status++) report('a', 2, status);
