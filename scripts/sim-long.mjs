@@ -13,8 +13,8 @@ import { parseArgs } from 'node:util';
 import { setup } from './setup.mjs';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
-/** Seeds that one process runs. */
-const SHARE = 10;
+/** Seeds that one process runs. It takes fifty of them until its code is compiled, and twice as fast. */
+const SHARE = 500;
 const TOLD_EVERY_MS = 60_000;
 
 const { values } = parseArgs({
@@ -56,9 +56,12 @@ async function simulate(first, last) {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', values.steps, '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const closed = new Promise((resolve) => child.on('close', resolve));
-  for await (const line of createInterface({ input: child.stdout })) count(JSON.parse(line));
+  for await (const line of createInterface({ input: child.stdout })) {
+    count(JSON.parse(line));
+    if (performance.now() >= endMs) child.kill('SIGKILL');
+  }
   const code = await closed;
-  if (code === 0 || code === 1) return;
+  if (code === 0 || code === 1 || child.killed) return;
   total.violations++;
   process.stdout.write(`the process for seeds ${first} to ${last} ended with ${code}\n`);
 }
