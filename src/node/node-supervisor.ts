@@ -107,7 +107,12 @@ class NodeSupervisor {
         .warn({}, 'the disk is full: what opens files is given space of the ballast; make some free');
     const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed });
     const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
-      openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0 }),
+      openNodeDirectory({
+        dataDir,
+        actor,
+        hasPeers: peerAddresses.length > 0,
+        ballasted: ballastedDisk(nodeDisk, ballast),
+      }),
     );
     const { predecessor } = directory.identity;
     if (predecessor !== undefined) logNewBeginning(logging, predecessor.reason, undefined);

@@ -9,7 +9,7 @@ import {
   present,
   type Voucher,
 } from '../../base/index.js';
-import { systemCodeOf } from '../disk/index.js';
+import { type Disk, systemCodeOf } from '../disk/index.js';
 import { type DirectoryLock, lockDirectory, nodeDisk } from '../level/index.js';
 import { KnownMembers } from './known-members.js';
 import {
@@ -32,6 +32,8 @@ export interface NodeDirectoryOptions {
   readonly actor: ActorId;
   /** Whether peers were named: without any, the first start forms a cluster of one. */
   readonly hasPeers: boolean;
+  /** Has space where the disk is full: a peer that has started again is let in only once that is written down. */
+  readonly ballasted?: Disk;
 }
 
 const NODE_PREFIX = 'node-';
@@ -50,7 +52,8 @@ export function nodePathOf(dataDir: string, actor: ActorId): string {
  * - INVALID_ARGUMENT: it is in use, can't be written, or can't be meant;
  * - FOREIGN_NODE: it belongs to another actor, has another format, is damaged, or lacks what it should hold.
  */
-export async function openNodeDirectory({ dataDir, actor, hasPeers }: NodeDirectoryOptions): Promise<NodeDirectory> {
+export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<NodeDirectory> {
+  const { dataDir, actor, hasPeers, ballasted = nodeDisk } = options;
   const path = nodePathOf(resolve(dataDir), actor);
   const others = (await actorsIn(dataDir)).filter((other) => other !== actor);
   if (!hasPeers && others.length > 0 && !(await exists(identityPath(path)))) throw notMeant(dataDir, actor, others);
@@ -68,7 +71,7 @@ export async function openNodeDirectory({ dataDir, actor, hasPeers }: NodeDirect
   }
   try {
     await requireNoPlan(nodeDisk, path);
-    const known = await KnownMembers.open(nodeDisk, path);
+    const known = await KnownMembers.open(ballasted, path);
     const identity = await establishIdentity(path, actor, known, hasPeers);
     return new NodeDirectory(path, identity, { lock, known, hasPeers });
   } catch (error) {

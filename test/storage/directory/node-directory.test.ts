@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { actorId } from '../../../src/base/index.js';
-import { type NodeDirectory, openNodeDirectory } from '../../../src/storage/index.js';
+import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
 import {
   append,
   GROUP,
@@ -43,6 +43,20 @@ async function holdInChild(t: TestContext, dataDir: string): Promise<ReturnType<
   assert.equal(line, 'open');
   return child;
 }
+
+test('what is known of the members is written where the ballast gives space', async (t) => {
+  const written: string[] = [];
+  const ballasted: Disk = {
+    ...nodeDisk,
+    writeFile: (path, content) => nodeDisk.writeFile(path, content).then(() => void written.push(path)),
+  };
+  const dataDir = await scratchDirectory(t);
+  const directory = await openNodeDirectory({ dataDir, actor: actorId(1), hasPeers: true, ballasted });
+  const self = { actor: actorId(1), instance: directory.identity.instance, address: '127.0.0.1:3001' };
+  await directory.follow('c'.repeat(32), self, { members: [self], vouchers: [] });
+  await directory.close();
+  assert.deepEqual(written, [join(directory.path, 'known-members.tmp')]);
+});
 
 test('the first start makes the directory, for its user alone', async (t) => {
   const dir = join(await scratchDirectory(t), 'a', 'b');
