@@ -60,6 +60,8 @@ import { streamLives } from './faults/stream-lives.js';
 const TMPFS_BYTES = { '1': 160 * 2 ** 20, '3': 160 * 2 ** 20, '3-one': 2 ** 30 };
 /** What a round leaves free on the small disk before its load begins. */
 const ROUND_BYTES = 8 * 2 ** 20;
+/** The file that takes the space. A node has one of its own, `ballast`. */
+const FILLER = 'filler';
 const WORKERS = 16;
 const FIU = '/usr/lib/fiu';
 /** A node is started this often, one start after the other, while its disk is full. */
@@ -210,11 +212,11 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
   for (let round = 1; round <= rounds; round++) {
     const toTheLastByte = round % 4 >= 2;
     const restart = round % 2 === 0;
-    for (const node of small) writeBallast(node, ROUND_BYTES);
+    for (const node of small) fill(node, ROUND_BYTES);
     await until('the small disks are nearly full', async () => (await Promise.all(small.map(isShort))).every(Boolean), {
       timeoutMs: 60_000,
     });
-    if (toTheLastByte) for (const node of small) writeBallast(node, 0);
+    if (toTheLastByte) for (const node of small) fill(node, 0);
     const before = producers.acknowledged.size;
     await sleep(500);
     if (shape === '3-one') await producers.progress(50);
@@ -241,7 +243,7 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
       { timeoutMs: 60_000, state: () => lastFailure },
     );
     const whileFull = producers.acknowledged.size - before;
-    for (const node of small) rmSync(join(folderOf(node), 'ballast'));
+    for (const node of small) rmSync(join(folderOf(node), FILLER));
     await until(
       'events are taken again',
       async () => {
@@ -267,11 +269,11 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
 }
 
 /** Leaves so much free on the node's disk. */
-function writeBallast(node: ClusterNode, freeBytes: number): void {
+function fill(node: ClusterNode, freeBytes: number): void {
   const { bavail, bsize } = statfsSync(folderOf(node));
   const bytes = bavail * bsize - freeBytes;
   if (bytes <= 0) return;
-  const file = join(folderOf(node), 'ballast');
+  const file = join(folderOf(node), FILLER);
   try {
     writeFileSync(file, Buffer.alloc(bytes), { flag: 'a' });
   } catch (error) {
