@@ -56,12 +56,15 @@ async function simulate(first, last) {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', values.steps, '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const closed = new Promise((resolve) => child.on('close', resolve));
+  let hasFound = false;
   for await (const line of createInterface({ input: child.stdout })) {
-    count(JSON.parse(line));
+    const result = JSON.parse(line);
+    hasFound ||= result.message !== undefined;
+    count(result);
     if (performance.now() >= endMs) child.kill('SIGKILL');
   }
   const code = await closed;
-  if (code === 0 || code === 1 || child.killed) return;
+  if (code === 0 || (code === 1 && hasFound) || child.killed) return;
   total.violations++;
   process.stdout.write(`the process for seeds ${first} to ${last} ended with ${code}\n`);
 }

@@ -120,12 +120,15 @@ export class FlotillaNode implements Inside {
   private async handOverAll(): Promise<void> {
     const groups = [...(this.member?.replication.groups.all ?? [])];
     const { electionTimeoutMs } = this.parts.config;
+    const endMs = performance.now() + electionTimeoutMs;
     for (const group of groups) group.leave();
     const streams = groups.filter(({ id }) => id !== CLUSTER_GROUP);
     const handedOver = await Promise.all(streams.map((group) => handOver(group, electionTimeoutMs)));
     // Producers have just heard who leads, and go there by themselves.
     if (handedOver.includes(true)) await within(LIMITS.changeOverMs, this.service.intake.settled());
-    if (this.member !== undefined) await handOver(this.member.replication.cluster.group, electionTimeoutMs);
+    // The whole stop has a time limit: where the streams have used up the time, group 0 gets only a little more.
+    const leftMs = Math.max(LIMITS.changeOverMs, Math.ceil(endMs - performance.now()));
+    if (this.member !== undefined) await handOver(this.member.replication.cluster.group, leftMs);
   }
 
   /**
