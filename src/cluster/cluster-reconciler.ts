@@ -5,6 +5,7 @@ import {
   type ClusterState,
   clusterCommand,
   type Founding,
+  isDrained,
   standingOf,
   successorsOf,
 } from '../machine/cluster/index.js';
@@ -41,6 +42,7 @@ export interface ClusterReconcilerOptions {
  */
 export class ClusterReconciler extends LeaderLoop {
   private readonly options: ClusterReconcilerOptions;
+  private handOvers = 0;
 
   constructor(options: ClusterReconcilerOptions) {
     super({ ...options, group: options.cluster.group });
@@ -49,9 +51,7 @@ export class ClusterReconciler extends LeaderLoop {
 
   protected override async step(): Promise<StepOutcome> {
     const { cluster, groups, founding, self, clock, logger } = this.options;
-    const { successor } = this;
-    if (successor !== undefined) await cluster.group.handOver(LIMITS.transferMs, successor.actor);
-    if (successor !== undefined || this.isLeaving) return 'later';
+    if ((await this.tryHandOver()) || this.isLeaving) return 'later';
     let command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
     if (command?.kind === 'member-left') {
       // A group that this node lags behind in may have taken it in just before it was to leave.
@@ -59,8 +59,7 @@ export class ClusterReconciler extends LeaderLoop {
       command = this.next();
       if (command?.kind === 'member-left' && !(await this.options.isLetGo(command.content))) return 'later';
     }
-    // Nobody tells when a configuration without a member is committed.
-    if (command === undefined) return cluster.state.members.some(({ isLeaving }) => isLeaving) ? 'later' : 'nothing';
+    if (command === undefined) return this.awaitsSomething ? 'later' : 'nothing';
     await cluster.group.execute(command);
     if (command.kind === 'member-address') {
       const { actor, address } = command.content;
@@ -78,28 +77,38 @@ export class ClusterReconciler extends LeaderLoop {
     return nextCommand(self.actor, cluster.state, configurations, [self, ...others()]);
   }
 
+  /** Nobody tells when a configuration without a member is committed, or when a successor is ready. */
+  private get awaitsSomething(): boolean {
+    const { cluster, self } = this.options;
+    return cluster.state.members.some(({ isLeaving }) => isLeaving) || isDrained(cluster.state, self.actor);
+  }
+
   private get isLeaving(): boolean {
     const { cluster, self } = this.options;
     return cluster.state.members.some((member) => sameSeat(member, self) && member.isLeaving);
   }
 
   /**
-   * The member that is to lead the cluster instead. A node that leaves might never hear that a group has committed
-   * that: another leader has to take it out.
+   * The members that may lead the cluster instead. A node that leaves might never hear that a group has committed
+   * that: another leader has to take it out, whatever its disk.
    */
-  private get successor(): Seat | undefined {
+  private get successors(): Seat[] {
     const { cluster, self, others } = this.options;
-    const candidates = this.isLeaving
-      ? standingOf(cluster.state.members).staying
-      : successorsOf(cluster.state, CLUSTER_GROUP, self.actor);
-    // A seat of the configuration, not a member of the state: a node that replaces another one has no vote yet.
-    const { members: seats, voters } = cluster.group.membership;
-    return seats.find(
-      (seat) =>
-        candidates.includes(seat.actor) &&
-        voters.includes(seat.actor) &&
-        others().some((other) => sameSeat(other, seat)),
-    );
+    const { state, group } = cluster;
+    const seats = this.isLeaving
+      ? group.members.votersAmong(standingOf(state.members).staying)
+      : group.members.successorsAmong(successorsOf(state, CLUSTER_GROUP, self.actor));
+    return seats.filter((seat) => others().some((other) => sameSeat(other, seat)));
+  }
+
+  /** False where there is no successor. Each attempt tries the next one: the last may not hear this node. */
+  private async tryHandOver(): Promise<boolean> {
+    const { successors } = this;
+    const successor = successors[this.handOvers % successors.length];
+    if (successor === undefined) return false;
+    this.handOvers++;
+    await this.options.cluster.group.handOver(LIMITS.transferMs, successor.actor);
+    return true;
   }
 }
 

@@ -63,14 +63,6 @@ export class LeaderReconciler extends ReconcilingLoop {
   /** The member that is to lead, where it can take over without holding up the stream. */
   private successorOf(group: StreamGroup): Seat | undefined {
     const { cluster, isLinked } = this.options;
-    const successors = successorsOf(cluster.state, group.id, group.self);
-    if (successors.length === 0) return undefined;
-    const { members, voters } = group.membership;
-    return successors
-      .flatMap((successor) => members.find(({ actor }) => actor === successor) ?? [])
-      .find((seat) => {
-        const hasAll = (group.matchIndexes()?.get(seat.actor) ?? -1) >= group.commitIndex;
-        return voters.includes(seat.actor) && isLinked(seat) && hasAll;
-      });
+    return group.members.successorsAmong(successorsOf(cluster.state, group.id, group.self)).find(isLinked);
   }
 }

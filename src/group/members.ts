@@ -26,6 +26,18 @@ export class Members {
     return membershipOf(configurations.asOf(commitIndex).configuration);
   }
 
+  /** The voters among `candidates`, in their order. A node that replaces another one has no vote yet. */
+  votersAmong(candidates: readonly ActorId[]): Seat[] {
+    const { members, voters } = this.latest;
+    return candidates.flatMap((wanted) => members.filter(({ actor }) => actor === wanted && voters.includes(actor)));
+  }
+
+  /** Those of {@link votersAmong} that would take over from this leader at once, and not hand back for a low disk. */
+  successorsAmong(candidates: readonly ActorId[]): Seat[] {
+    const { readySuccessors } = this.parts.core;
+    return this.votersAmong(candidates).filter(({ actor }) => readySuccessors.includes(actor));
+  }
+
   /** The log has taken this node in and, later, out again. Before the log's first record nobody was taken in. */
   get hasLeft(): boolean {
     const { core, instance } = this.parts;

@@ -31,7 +31,7 @@ import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader
 import { isQuorum } from './quorum.js';
 import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
-import { startTransfer } from './transfer.js';
+import { readySuccessors, startTransfer } from './transfer.js';
 
 /**
  * Raft for one group, as a state machine without clock, entropy, disk or
@@ -129,6 +129,11 @@ export class RaftCore {
   /** The servers that get the log from this one now; none where it does not lead. */
   get followers(): ActorId[] {
     return [...(this.leading?.progress.keys() ?? [])];
+  }
+
+  /** The followers that could take over at once; none where this server does not lead. */
+  get readySuccessors(): ActorId[] {
+    return this.leading === undefined ? [] : readySuccessors(this.server, this.leading);
   }
 
   /** When {@link tick} has something to do next, unless other input comes before. */
@@ -231,9 +236,7 @@ export class RaftCore {
     return nowMs - leaderHeardMs > Math.max(settings.electionTimeoutMs / 4, 2 * settings.heartbeatIntervalMs);
   }
 
-  /**
-   * Asks for an index that is safe to read at; the answer is in the output's `reads`. False where no leader is known.
-   */
+  /** Asks for an index that is safe to read at, for the output's `reads`. False where no leader is known. */
   readIndex(requestId: number, nowMs: number): boolean {
     this.observe(nowMs);
     const { server } = this;
@@ -293,10 +296,7 @@ export class RaftCore {
     return this.server.role.name === 'leader' ? planAppend(this.server, this.server.role, to) : undefined;
   }
 
-  /**
-   * Turns a plan and its entries (they follow `plan.previousIndex`) into a message; undefined where the plan is out of
-   * date.
-   */
+  /** Turns a plan and the entries after its `previousIndex` into a message; undefined where it is out of date. */
   fillAppend(plan: AppendPlan, entries: readonly EntryInfo[], nowMs: number): Append | undefined {
     this.observe(nowMs);
     return this.server.role.name === 'leader' ? fillAppend(this.server, this.server.role, plan, entries) : undefined;
@@ -357,10 +357,7 @@ export class RaftCore {
     if (this.server.role.name === 'leader') sendCommitNotices(this.server, this.server.role);
   }
 
-  /**
-   * The leader says that the entry of this index and term is committed: if it is in this log, it is committed here (log
-   * matching).
-   */
+  /** The leader says that this entry is committed: if it is in this log, it is committed here (log matching). */
   learnCommitted(index: LogIndex, entryTerm: Term): void {
     if (this.server.log.matches(index, entryTerm))
       this.server.commitIndex = logIndex(Math.max(this.server.commitIndex, index));

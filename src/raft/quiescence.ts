@@ -43,7 +43,6 @@ export function asksToQuiesce(role: LeaderRole): boolean {
   return role.quiescence.name === 'asking' && role.quiescence.round === role.round;
 }
 
-/** A follower has quiesced, as this round asked it to. */
 /** A follower may agree to quiesce; one that has, and then wishes to hear the leader, takes that back. */
 export function followerAnswered(server: ServerState, role: LeaderRole, from: ActorId, answer: HeartbeatResult): void {
   const { quiescence } = role;
