@@ -68,8 +68,9 @@ export function optimiseEarly(): void {
 
 const LOOK_MS = 8000;
 /**
- * A process is busy where it takes this share of a processor between two looks, or grows by so much. A forced
- * collection also discards optimised code, which slows a node with steady work by a third for some seconds.
+ * A process is busy where it takes this share of a processor between two looks, and half of the most that it took
+ * in this burst; or where it grows by so much. A forced collection also discards optimised code, which slows
+ * a node by a third for some seconds: one with steady work would feel that, one at half of its peak does not.
  */
 const BUSY_SHARE = 0.1;
 const BUSY_BYTES = 16 * 1024 * 1024;
@@ -83,16 +84,29 @@ const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
  * takes minutes in a process that has little to do.
  */
 export function collectAfterBursts(lookMs = LOOK_MS): void {
+  const bursts = new Bursts();
   let before = usage();
-  let quietLooks = 0;
   setInterval(() => {
     const { processorMs, bytes } = usage();
-    const isBusy = processorMs - before.processorMs > BUSY_SHARE * lookMs || bytes - before.bytes > BUSY_BYTES;
-    quietLooks = isBusy ? 0 : quietLooks + 1;
-    if (COLLECTING_LOOKS.includes(quietLooks) && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX)
-      collect();
+    const isDue = bursts.look((processorMs - before.processorMs) / lookMs, bytes - before.bytes);
+    if (isDue && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX) collect();
     before = usage();
   }, lookMs).unref();
+}
+
+/** Tells when a burst of work is over. */
+export class Bursts {
+  private peakShare = 0;
+  private quietLooks = 0;
+
+  /** Takes the share of a processor and the growth since the last look; true where it is time to collect. */
+  look(share: number, grownBytes: number): boolean {
+    this.peakShare = Math.max(this.peakShare, share);
+    const isBusy = share > Math.max(BUSY_SHARE, this.peakShare / 2) || grownBytes > BUSY_BYTES;
+    this.quietLooks = isBusy ? 0 : this.quietLooks + 1;
+    if (this.quietLooks === COLLECTING_LOOKS.at(-1)) this.peakShare = 0;
+    return COLLECTING_LOOKS.includes(this.quietLooks);
+  }
 }
 
 function usage(): { readonly processorMs: number; readonly bytes: number } {

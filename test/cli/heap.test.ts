@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { Bursts } from '../../cli/heap.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/young-generation-fixture.ts', import.meta.url));
 
@@ -30,3 +31,13 @@ for (const halfMiB of [4, 16]) {
     assert.equal(stdout, '1000');
   });
 }
+
+it('collects twice after a burst although steady work goes on, and never for steady work alone', () => {
+  const collectionsAt = (shares: readonly number[]): number[] => {
+    const bursts = new Bursts();
+    return shares.flatMap((share, at) => (bursts.look(share, 0) ? [at] : []));
+  };
+  const steady = Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? 0.15 : 0.2));
+  assert.deepEqual(collectionsAt([0.9, ...steady]), [2, 5]);
+  assert.deepEqual(collectionsAt(steady), []);
+});
