@@ -128,14 +128,14 @@ function folderOf(node: ClusterNode): string {
   return join(cluster.dataDir, `node-${node.actor}`);
 }
 
-function produce(extraBytes: number, pauseMs = 0): RecordedProducers {
+function produce(extraBytes: number, pauseMs: () => number = () => 0): RecordedProducers {
   const client = cluster.client({ timeoutMs: 5_000 });
   const metadata = extraBytes === 0 ? {} : { metadata: { filler: 'x'.repeat(extraBytes) } };
   return new RecordedProducers(
     async (event) => {
       try {
         const receipt = await client.produce({ ...event, ...metadata });
-        if (pauseMs > 0) await sleep(pauseMs);
+        if (pauseMs() > 0) await sleep(pauseMs());
         return receipt;
       } catch (error) {
         // A producer that is refused waits a little.
@@ -175,12 +175,15 @@ async function verifyFolder(node: ClusterNode): Promise<void> {
 
 async function kill(_: Cluster, rounds: number): Promise<void> {
   await cluster.start();
-  // As fast as they can they would make each verify longer than the one before.
-  const producers = produce(1000, 30);
+  // Producers are busy only around a kill: a longer log takes longer to verify, and would grow the more meanwhile.
+  let isBusy = true;
+  const producers = produce(1000, () => (isBusy ? 30 : 500));
   for (let round = 1; round <= rounds; round++) {
     const node = anyNode();
-    await sleep(Math.random() * 600);
+    isBusy = true;
+    await sleep(Math.random() * 1000);
     await node.kill('SIGKILL');
+    isBusy = false;
     await verifyFolder(node);
     node.start();
     // Also a node that has just begun to start.
@@ -200,7 +203,7 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
     mounts.push(folderOf(node));
   }
   await cluster.start();
-  const producers = produce(4000, shape === '3-one' ? 20 : 0);
+  const producers = produce(4000, () => (shape === '3-one' ? 20 : 0));
   await producers.progress(100);
   let ended = 0;
   const startWhatEnded = (): void => {
