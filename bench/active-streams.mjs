@@ -1,8 +1,7 @@
 // Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
 // Three nodes on loopback. So many streams take events at the same time, each by a client of its own, in turn with
-// one stream that takes the same load: 32 batches of 64 KiB in flight, and 2,000 single events. Each call goes to the
-// next stream. Prints one JSON object for each pair: events a second of all streams together, the ratio to the one
-// stream, and the nodes' processor time.
+// one stream that takes the same load: see LOADS. Prints one JSON object for each pair: events a second of all streams
+// together, the ratio to the one stream, and the nodes' processor time.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
@@ -11,19 +10,23 @@ const COUNTS = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [10
 const SECONDS = Number(process.env.BENCH_SECONDS ?? 5);
 const PAIRS = Number(process.env.BENCH_PAIRS ?? 3);
 const EVENT = { namespace: '/s/a', data: Buffer.alloc(128, 65) };
+const WARMING_PAIRS = 2;
 
+/** A caller stays with its stream, or sends each call to the next one: then no two events of a stream come together. */
 const LOADS = {
-  'single events': { events: [EVENT], inFlight: 2000 },
-  'batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 32 },
+  '32 batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 32, stays: false },
+  '20,000 single events': { events: [EVENT], inFlight: 20_000, stays: true },
+  '2,000 single events': { events: [EVENT], inFlight: 2000, stays: true },
+  '2,000 single events, scattered': { events: [EVENT], inFlight: 2000, stays: false },
 };
 
-async function measure({ children }, clients, { events, inFlight }) {
+async function measure({ children }, clients, { events, inFlight, stays }) {
   const [startMs, startUs] = [performance.now(), processorTimeUs(children)];
   let count = 0;
   let calls = 0;
-  const work = async () => {
+  const work = async (_, caller) => {
     while (performance.now() - startMs < SECONDS * 1000) {
-      await clients[calls++ % clients.length].append(events);
+      await clients[(stays ? caller : calls++) % clients.length].append(events);
       count += events.length;
     }
   };
@@ -46,9 +49,8 @@ try {
       // They connect a few at a time, as the programs of a real installation would.
       await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }
-    // The first pair warms up.
     for (const [name, load] of Object.entries(LOADS))
-      for (let pair = 0; pair <= PAIRS; pair++) {
+      for (let pair = 1 - WARMING_PAIRS; pair <= PAIRS; pair++) {
         const [one, many] = [await measure(cluster, [alone], load), await measure(cluster, clients, load)];
         if (pair > 0)
           print({ load: name, streams, ratio: Number((many.perSecond / one.perSecond).toFixed(2)), one, many });

@@ -12,7 +12,7 @@ import {
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';
-import { knowsMembersOf, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
+import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 /** What a member says of itself, as its process runs now. */
 export interface Speaker extends Member {
@@ -26,7 +26,7 @@ export interface ClusterReconcilerOptions {
   /** What a cluster without a record begins with. */
   readonly founding: Founding;
   readonly self: Speaker;
-  /** Whether no group names a member any more, as far as other nodes have to say so. */
+  /** Whether no stream names a member any more. */
   readonly isLetGo: (seat: Seat) => Promise<boolean>;
   /** The others that are linked with this node now. */
   readonly others: () => readonly Speaker[];
@@ -50,15 +50,10 @@ export class ClusterReconciler extends LeaderLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { cluster, groups, founding, self, clock, logger } = this.options;
+    const { cluster, founding, self, isLetGo, logger } = this.options;
     if ((await this.tryHandOver()) || this.isLeaving) return 'later';
-    let command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
-    if (command?.kind === 'member-left') {
-      // A group that this node lags behind in may have taken it in just before it was to leave.
-      if (!(await knowsMembersOf(groups(), clock))) return 'later';
-      command = this.next();
-      if (command?.kind === 'member-left' && !(await this.options.isLetGo(command.content))) return 'later';
-    }
+    const command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
+    if (command?.kind === 'member-left' && !(await isLetGo(command.content))) return 'later';
     if (command === undefined) return this.awaitsSomething ? 'later' : 'nothing';
     await cluster.group.execute(command);
     if (command.kind === 'member-address') {
@@ -90,14 +85,16 @@ export class ClusterReconciler extends LeaderLoop {
 
   /**
    * The members that may lead the cluster instead. A node that leaves might never hear that a group has committed
-   * that: another leader has to take it out, whatever its disk.
+   * that: another leader has to take it out.
    */
   private get successors(): Seat[] {
     const { cluster, self, others } = this.options;
     const { state, group } = cluster;
-    const seats = this.isLeaving
-      ? group.members.votersAmong(standingOf(state.members).staying)
-      : group.members.successorsAmong(successorsOf(state, CLUSTER_GROUP, self.actor));
+    const candidates = this.isLeaving
+      ? standingOf(state.members).staying
+      : successorsOf(state, CLUSTER_GROUP, self.actor);
+    // Seats of the configuration, not members of the state: a node that replaces another one has no vote yet.
+    const seats = group.members.successorsAmong(candidates);
     return seats.filter((seat) => others().some((other) => sameSeat(other, seat)));
   }
 

@@ -5,7 +5,7 @@ import { changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';
-import { knowsMembersOf, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
+import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 export interface MembershipReconcilerOptions {
   readonly group: Pick<StreamGroup, 'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged'>;
@@ -17,20 +17,34 @@ export interface MembershipReconcilerOptions {
   readonly isLinked: (seat: Seat) => boolean;
   /** Shared by the groups of this node. */
   readonly copying: Copying;
-  /** The groups that a node leaves before this one; absent: it waits for none. */
-  readonly leftBefore?: () => readonly StreamGroup[];
+  /** Whether the groups that a node leaves before this one have let it go; absent: there are none. */
+  readonly isLetGo?: (seat: Seat) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Streams that this node, as their leader, copies to new replicas: so many at a time, and the others wait. */
-export class Copying {
-  private readonly admitted = new Set<{ readonly isCopying: boolean }>();
+/** A stream, as its leader copies it. */
+interface Copy {
+  /** The members that are to get a replica, or have one that does not vote yet, and can be reached. */
+  readonly targets: readonly ActorId[];
+  /** Those of them that take nothing, for their disks are full. */
+  readonly fullTargets: readonly ActorId[];
+}
 
-  admits(stream: { readonly isCopying: boolean }): boolean {
-    for (const each of this.admitted) if (!each.isCopying) this.admitted.delete(each);
-    if (this.admitted.size < LIMITS.streamsCopied) this.admitted.add(stream);
-    return this.admitted.has(stream);
+/**
+ * Streams that this node, as their leader, copies to new replicas: so many at a time, and the others wait. Copies to a
+ * full disk stand still: they do not count, and no further one is begun.
+ */
+export class Copying {
+  private readonly admitted = new Set<Copy>();
+
+  admits(copy: Copy): boolean {
+    for (const each of this.admitted) if (each.targets.length === 0) this.admitted.delete(each);
+    const admitted = [...this.admitted];
+    const full = admitted.flatMap(({ fullTargets }) => fullTargets);
+    const proceeds = ({ targets }: Copy): boolean => targets.some((actor) => !full.includes(actor));
+    if (admitted.filter(proceeds).length < LIMITS.streamsCopied && proceeds(copy)) this.admitted.add(copy);
+    return this.admitted.has(copy);
   }
 }
 
@@ -39,7 +53,7 @@ export class Copying {
  * was taken in becomes a learner, which consensus makes a voter once it has caught up, and a node that leaves goes. A
  * replica of a stream that moves goes only when those that are to stay vote: there are never fewer than before.
  */
-export class MembershipReconciler extends LeaderLoop {
+export class MembershipReconciler extends LeaderLoop implements Copy {
   private readonly options: MembershipReconcilerOptions;
 
   constructor(options: MembershipReconcilerOptions) {
@@ -48,27 +62,42 @@ export class MembershipReconciler extends LeaderLoop {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { group, cluster, leftBefore = () => [], clock, copying } = this.options;
+    const { group, cluster, copying } = this.options;
     if (this.changes.length === 0) return 'nothing';
-    if (this.isCopying && !copying.admits(this)) return 'later';
+    if (this.targets.length > 0 && !copying.admits(this)) return 'later';
     // This node may lag behind in what it knows of the cluster: it must not take out a member that it has not heard of.
     await cluster.group.confirmReadIndex();
-    const mayRemove = this.changes.some(({ to }) => to === 'removed') && (await knowsMembersOf(leftBefore(), clock));
+    const letGo = await this.seatsLetGo();
     const { changes } = this;
     if (changes.length === 0) return 'done';
-    const next = changes.find((change) => (mayRemove || change.to !== 'removed') && this.isPossible(change));
+    const next = changes.find(
+      (change) =>
+        (change.to !== 'removed' || letGo.some((seat) => sameSeat(seat, change.seat))) && this.isPossible(change),
+    );
     if (next === undefined) return 'later';
     const { seat, to } = next;
     await group.members.change([{ actor: seat.actor, to }], to === 'removed' ? [] : [seat]);
     return 'done';
   }
 
-  /** A replica of a stream is to be made, or does not vote yet, and its node can be reached. */
-  get isCopying(): boolean {
+  get targets(): readonly ActorId[] {
     const { group, isLinked } = this.options;
-    if (this.ended.aborted || group.role !== 'leader') return false;
+    if (this.ended.aborted || group.role !== 'leader') return [];
     const { voters } = group.membership;
-    return this.places.some((seat) => !voters.includes(seat.actor) && isLinked(seat));
+    return this.places.filter((seat) => !voters.includes(seat.actor) && isLinked(seat)).map(({ actor }) => actor);
+  }
+
+  get fullTargets(): readonly ActorId[] {
+    return this.targets.filter((actor) => this.options.group.members.hasFullDisk(actor));
+  }
+
+  /** Of the nodes that are to go, those that no other group needs here. */
+  private async seatsLetGo(): Promise<readonly Seat[]> {
+    const { isLetGo } = this.options;
+    const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
+    if (isLetGo === undefined) return seats;
+    const answers = await Promise.all(seats.map(isLetGo));
+    return seats.filter((_, at) => answers[at]);
   }
 
   /** Where the stream's replicas are to be; none for a group that is on every member. */
@@ -100,25 +129,20 @@ export class MembershipReconciler extends LeaderLoop {
    * know who the members are.
    */
   private mayJoin(seat: Seat): boolean {
-    const { cluster, leftBefore } = this.options;
-    return leftBefore !== undefined || cluster.group.members.committed.members.some((each) => sameSeat(each, seat));
+    const { cluster, group } = this.options;
+    return group.id === CLUSTER_GROUP || cluster.group.members.committed.members.some((each) => sameSeat(each, seat));
   }
 
   private mayLeave(seat: Seat): boolean {
-    const { group, leftBefore, cluster } = this.options;
+    const { group, cluster } = this.options;
     const { voters } = group.membership;
     // The last voter stays until another one has caught up.
     if (voters.every((actor) => actor === seat.actor)) return false;
     // One whose place another node has taken will never speak again.
     const isThere = cluster.state.members.some((member) => sameSeat(member, seat));
     if (isThere && this.places.some(({ actor }) => !voters.includes(actor))) return false;
-    if (leftBefore === undefined) return true;
     // This node itself goes by another leader: it might never hear that a group which it has left has committed that.
-    // A configuration that names the seat may stand in a log and not be committed yet.
-    return (
-      seat.actor !== group.self &&
-      !leftBefore().some(({ membership, members }) => names(membership, seat) || names(members.committed, seat))
-    );
+    return group.id !== CLUSTER_GROUP || seat.actor !== group.self;
   }
 }
 
@@ -151,9 +175,4 @@ export function changesOf(membership: Membership, state: ClusterState, group: Gr
     .filter(({ actor }) => hasCapacity && !membership.members.some((seat) => seat.actor === actor))
     .map(({ actor, instance }) => ({ seat: { actor, instance }, to: 'learner' }) as const);
   return [...removed.filter(isReplaced), ...removed.filter((change) => !isReplaced(change)), ...added];
-}
-
-/** Whether a node may still be needed to decide. */
-export function names(membership: Membership, seat: Seat): boolean {
-  return isJoint(membership) || membership.members.some((member) => sameSeat(member, seat));
 }

@@ -5,23 +5,6 @@ import type { StreamGroup } from '../stream/index.js';
 /** What a step has come to. `done`: there may be more to do; `later`: it waits for what nobody tells of. */
 export type StepOutcome = 'done' | 'nothing' | 'later';
 
-/**
- * Whether this node has the latest configurations of these groups, and is in all of them. One that a group has let go
- * may never hear more of it.
- */
-export async function knowsMembersOf(
-  groups: readonly Pick<StreamGroup, 'self' | 'membership' | 'confirmReadIndex'>[],
-  clock: Clock,
-): Promise<boolean> {
-  const isIn = ({ self, membership }: (typeof groups)[number]): boolean =>
-    membership.members.some(({ actor }) => actor === self);
-  if (!groups.every(isIn)) return false;
-  return await isTrueInTime(clock, async () => {
-    await Promise.all(groups.map((group) => group.confirmReadIndex()));
-    return groups.every(isIn);
-  });
-}
-
 /** The answer to a question; false where it does not come in time, or fails: it is asked again later. */
 export function isTrueInTime(clock: Clock, ask: () => Promise<boolean>): Promise<boolean> {
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-import type { ActorId, GroupId, Member, Seat } from '../base/index.js';
+import { type ActorId, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../group/index.js';
 import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, streamOf } from '../machine/cluster/index.js';
@@ -16,8 +16,9 @@ import { AwayReconciler } from './away-reconciler.js';
 import { CLUSTER_GROUP, Cluster } from './cluster.js';
 import { ClusterReconciler, type Speaker } from './cluster-reconciler.js';
 import { LeaderReconciler } from './leader-reconciler.js';
-import { Copying, MembershipReconciler, names } from './membership-reconciler.js';
-import { isTrueInTime, knowsMembersOf, type ReconcilingLoop } from './reconciling-loop.js';
+import { haveLetGo, isNamedIn } from './letting-go.js';
+import { Copying, MembershipReconciler } from './membership-reconciler.js';
+import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
 import { ReplicaReconciler } from './replica-reconciler.js';
 
 /** The kinds of state machine that a node's groups run, by the names that stand in their files. */
@@ -160,8 +161,7 @@ export class Replication {
     );
     const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
     const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
-    if (!isHere || !(await knowsMembersOf(groups, clock))) return false;
-    return !groups.some(({ membership, members }) => names(membership, seat) || names(members.committed, seat));
+    return isHere && (await haveLetGo(groups, seat, clock));
   }
 
   private takesPart(group: GroupId): boolean {
@@ -184,16 +184,34 @@ export class Replication {
     return isLetGo && here.tail.index === index && here.tail.checksum === checksum && !this.takesPart(group);
   }
 
+  /**
+   * Whether the streams do without a node. One that leaves needs group 0 for as long as any stream needs it. One that
+   * was replaced never speaks again: its successor must not wait for a stream that has lost its majority with it.
+   */
+  private async isLetGo(seat: Seat, options: ReconcilingOptions): Promise<boolean> {
+    const { clock } = this.options;
+    const groups = (): StreamGroup[] => [...this.streams.all].map(({ group }) => group);
+    if (!this.cluster.state.members.some((member) => sameSeat(member, seat)))
+      return await haveLetGo(
+        groups().filter(({ id }) => id === DEFAULT_GROUP),
+        seat,
+        clock,
+      );
+    if (isNamedIn(groups(), seat) || !(await this.isLetGoElsewhere(seat, options))) return false;
+    return await haveLetGo(groups(), seat, clock);
+  }
+
   /** Of the streams that this node does not have, each is answered for by one that has it. */
   private async isLetGoElsewhere(seat: Seat, { links }: ReconcilingOptions): Promise<boolean> {
     const { members, streams } = this.cluster.state;
-    const { self } = this.options;
+    const { self, clock } = this.options;
     const asked = new Set<ActorId>();
     for (const entry of streams) {
       const holders = members.filter(({ actor, isLeaving }) => isLeaving !== true && isHeldBy(entry, actor));
       if (holders.some(({ actor }) => actor === self.actor || asked.has(actor))) continue;
       const holder = holders.find((member) => links.isLinkedWith(member));
-      if (holder === undefined || !(await links.hasLetGo?.(holder.actor, seat))) return false;
+      if (holder === undefined) return false;
+      if (!(await isTrueInTime(clock, async () => (await links.hasLetGo?.(holder.actor, seat)) === true))) return false;
       asked.add(holder.actor);
     }
     return true;
@@ -217,6 +235,7 @@ export class Replication {
     const isLinked = (seat: Seat): boolean => links.isLinkedWith(seat);
     const shared = { cluster, clock, logger, copying: new Copying(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
+    const isLetGo = (seat: Seat): Promise<boolean> => this.isLetGo(seat, options);
     const founded = groups()
       .filter(({ id }) => id === DEFAULT_GROUP)
       .map(({ id, incarnation }) => ({ name: DEFAULT_STREAM, group: id, incarnation }));
@@ -227,7 +246,7 @@ export class Replication {
         groups,
         founding: { ...founding, streams: founded },
         others: () => links.callers(),
-        isLetGo: (seat) => this.isLetGoElsewhere(seat, options),
+        isLetGo,
       }),
       away: new AwayReconciler({ ...shared, replaceAfterMs }),
       replicas: new ReplicaReconciler({
@@ -241,9 +260,7 @@ export class Replication {
         onFatal,
       }),
       leaders: new LeaderReconciler({ ...shared, self, groups }),
-      memberships: new Map([
-        [CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, leftBefore: groups })],
-      ]),
+      memberships: new Map([[CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, isLetGo })]]),
       membershipOf: (group) => new MembershipReconciler({ ...shared, group }),
     };
   }

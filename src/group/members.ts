@@ -26,16 +26,24 @@ export class Members {
     return membershipOf(configurations.asOf(commitIndex).configuration);
   }
 
-  /** The voters among `candidates`, in their order. A node that replaces another one has no vote yet. */
-  votersAmong(candidates: readonly ActorId[]): Seat[] {
+  /**
+   * Those of `candidates`, in their order, that would take over from this leader at once and not hand back: they vote,
+   * hold what is committed, and have said that they have disk space.
+   */
+  successorsAmong(candidates: readonly ActorId[]): Seat[] {
+    const { core } = this.parts;
     const { members, voters } = this.latest;
-    return candidates.flatMap((wanted) => members.filter(({ actor }) => actor === wanted && voters.includes(actor)));
+    const isReady = (actor: ActorId): boolean => {
+      const progress = core.progressOf(actor);
+      if (progress === undefined || !voters.includes(actor)) return false;
+      return progress.matchIndex >= core.commitIndex && progress.confirmedRound > 0 && progress.diskPressure === 'ok';
+    };
+    return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }
 
-  /** Those of {@link votersAmong} that would take over from this leader at once, and not hand back for a low disk. */
-  successorsAmong(candidates: readonly ActorId[]): Seat[] {
-    const { readySuccessors } = this.parts.core;
-    return this.votersAmong(candidates).filter(({ actor }) => readySuccessors.includes(actor));
+  /** A follower has told this leader that it takes no events. */
+  hasFullDisk(actor: ActorId): boolean {
+    return this.parts.core.progressOf(actor)?.diskPressure === 'full';
   }
 
   /** The log has taken this node in and, later, out again. Before the log's first record nobody was taken in. */

@@ -27,11 +27,12 @@ import {
 } from './leader.js';
 import type { TermStart } from './log-shape.js';
 import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
+import type { Progress } from './progress.js';
 import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
-import { readySuccessors, startTransfer } from './transfer.js';
+import { startTransfer } from './transfer.js';
 
 /**
  * Raft for one group, as a state machine without clock, entropy, disk or
@@ -131,9 +132,9 @@ export class RaftCore {
     return [...(this.leading?.progress.keys() ?? [])];
   }
 
-  /** The followers that could take over at once; none where this server does not lead. */
-  get readySuccessors(): ActorId[] {
-    return this.leading === undefined ? [] : readySuccessors(this.server, this.leading);
+  /** What this server knows of a follower; undefined where it does not lead one of that id. */
+  progressOf(actor: ActorId): Readonly<Pick<Progress, 'matchIndex' | 'confirmedRound' | 'diskPressure'>> | undefined {
+    return this.leading?.progress.get(actor);
   }
 
   /** When {@link tick} has something to do next, unless other input comes before. */

@@ -44,10 +44,3 @@ export function bestSuccessor(
   );
   return candidates[0]?.[0];
 }
-
-/** The followers that would take over at once, and not hand back: they hold what is committed, and have disk space. */
-export function readySuccessors(server: ServerState, role: LeaderRole): ActorId[] {
-  const isReady = ({ matchIndex, diskPressure, confirmedRound }: Progress): boolean =>
-    matchIndex >= server.commitIndex && diskPressure === 'ok' && confirmedRound > 0;
-  return [...role.progress].filter(([, progress]) => isReady(progress)).map(([actor]) => actor);
-}

@@ -14,7 +14,13 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import { checkStreamName } from '../event/index.js';
-import { type CatalogueEntry, isHeldBy, type RestoredStream, streamOf } from '../machine/cluster/index.js';
+import {
+  type CatalogueEntry,
+  isHeldBy,
+  type Placement,
+  type RestoredStream,
+  streamOf,
+} from '../machine/cluster/index.js';
 import {
   checkSettingsChanges,
   checkValidationChanges,
@@ -52,10 +58,12 @@ interface DeleteRequest {
   readonly stream: string;
 }
 
-/** Of a deleted stream: the members that may have a replica, and how many replicas it had. */
+/** Of a deleted stream: the members that may have a replica, and how many replicas it was to have. */
 interface Remains {
   readonly holders: readonly ActorId[];
   readonly replicas: number;
+  /** Some of these came later, and may not vote yet. */
+  readonly mayLackVoters: boolean;
 }
 
 /** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
@@ -65,6 +73,7 @@ export class Catalogue {
   /** Answers with the incarnation. */
   private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
   private readonly deleteAtLeader: LeaderCall<DeleteRequest, Remains>;
+  private readonly countVoters: LeaderCall<DeleteRequest, number>;
   private readonly catchUp: LeaderCall<NodeRequest, void>;
   private readonly takesEvents: LeaderCall<NodeRequest, void>;
   private readonly streams: Streams;
@@ -95,6 +104,16 @@ export class Catalogue {
       action: 'manage',
       isRead: true,
       run: () => view().catchUp(),
+    });
+    this.countVoters = leader.define({
+      name: 'streams.countVoters',
+      action: 'manage',
+      isRead: true,
+      run: async ({ group }) => {
+        await group.confirmReadIndex();
+        const { voters, outgoing } = group.members.committed;
+        return outgoing.length === 0 ? voters.length : Math.min(voters.length, outgoing.length);
+      },
     });
     this.deleteAtLeader = leader.defineOn(find, {
       name: 'streams.delete',
@@ -132,11 +151,14 @@ export class Catalogue {
    * would go on acknowledging events, which their producers mean for the next stream of that name.
    */
   async delete(caller: Caller, { stream }: DeleteRequest): Promise<void> {
-    const { holders, replicas } = await this.deleteAtLeader(caller, { stream });
+    const counted = await this.votersOf(caller, stream);
+    const { holders, replicas, mayLackVoters } = await this.deleteAtLeader(caller, { stream });
+    // New replicas vote only when they have caught up: until then a single old one may be a majority.
+    const voters = mayLackVoters ? Math.min(replicas, counted ?? 1) : replicas;
     const left = new Set(holders);
     const over = new AbortController();
     const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
-    const isEnough = (): boolean => 2 * left.size <= replicas;
+    const isEnough = (): boolean => 2 * left.size <= voters;
     const asking = holders.map(async (actor) => {
       if (await this.hasCaughtUp(caller, { stream, actor }, over.signal)) left.delete(actor);
       if (isEnough()) over.abort();
@@ -148,6 +170,19 @@ export class Catalogue {
       `stream ${JSON.stringify(stream)} is deleted, but actor ${[...left].join(' and actor ')} can't be reached. If ` +
         'they run, they may take events for it until they hear of this: stop them before you use the name again',
     );
+  }
+
+  /** How many replicas vote, as a majority of them confirms; undefined where none does, or the catalogue tells. */
+  private async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
+    const placement = this.cluster.streamNamed(stream)?.placement;
+    if (placement === undefined || !hasNewReplicas(placement)) return undefined;
+    try {
+      return await this.countVoters(caller, { stream }, AbortSignal.timeout(LIMITS.readIndexTimeoutMs));
+    } catch (error) {
+      // A stream without a majority must be deletable.
+      if (error instanceof FlotillaError) return undefined;
+      throw error;
+    }
   }
 
   private async hasCaughtUp(caller: Caller, request: NodeRequest, signal: AbortSignal): Promise<boolean> {
@@ -231,10 +266,10 @@ export class Catalogue {
     await cluster.group.confirmReadIndex();
     const { group, placement, restoredBy } = this.entryNamed(name);
     await cluster.deleteStream(group);
-    if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0 };
+    if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0, mayLackVoters: false };
     // The catalogue does not say from where a stream has moved, nor whether that has ended.
     const holders = placement.later.length > 0 ? cluster.state.members.map(({ actor }) => actor) : placement.replicas;
-    return { holders, replicas: placement.replicas.length };
+    return { holders, replicas: placement.replicas.length, mayLackVoters: hasNewReplicas(placement) };
   }
 
   private async createHere(
@@ -260,6 +295,11 @@ export class Catalogue {
     });
     return incarnation;
   }
+}
+
+/** Whether a stream is to have a replica that it did not begin with. */
+function hasNewReplicas({ founders, later }: Placement): boolean {
+  return founders.length === 0 || later.length > 0;
 }
 
 /** What an earlier restore has left of that name: its node died, or it will find that another took its place. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { withReadyCluster } from '../support/cluster.js';
+import { withCluster, withReadyCluster } from '../support/cluster.js';
 import { until } from '../support/until.js';
 
 async function textsIn(client: FlotillaClient): Promise<string[]> {
@@ -125,6 +125,38 @@ test(
     await client.streams();
     await assert.rejects(client.deleteStream('alone'), { code: 'OUTCOME_UNKNOWN', message: /is deleted, but actor/ });
     assert.equal((await client.streams()).length, 1);
+  }),
+);
+
+test(
+  'the deletion of a stream that got further replicas is confirmed only where a majority says that these vote',
+  withCluster({}, async (cluster) => {
+    const first = cluster.node(1);
+    for (const node of cluster.nodes) node.peers = node === first ? [] : [first.address];
+    first.start();
+    await cluster.ready();
+    const founder = cluster.client({ hosts: first.address });
+    await founder.createStream('two', { replicas: 2 });
+    await founder.createStream('three', { replicas: 3 });
+    for (const actor of [2, 3]) {
+      cluster.node(actor).start();
+      await cluster.ready();
+    }
+    const streams = await founder.streams();
+    for (const { name, actorIds } of streams) {
+      const there = cluster.client({ stream: name });
+      await until(`the replicas of ${name} vote`, async () => {
+        const { replicas } = await there.stream();
+        return replicas.map(({ actorId, voter }) => voter && actorId).join() === actorIds.join();
+      });
+    }
+    const { actorIds } = streams.find(({ name }) => name === 'two') ?? assert.fail();
+    await cluster.node(actorIds[0] ?? 0).kill('SIGKILL');
+    const hosts = cluster.running.map(({ address }) => address);
+    await cluster.client({ hosts, stream: 'three' }).produce({ namespace: '/a' });
+    const client = cluster.client({ hosts });
+    await client.deleteStream('three');
+    await assert.rejects(client.deleteStream('two'), { code: 'OUTCOME_UNKNOWN', message: /is deleted, but actor/ });
   }),
 );
 

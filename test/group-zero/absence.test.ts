@@ -151,20 +151,23 @@ test('a drained leader of group 0 tries another member where the first does not 
   await cluster.advanceUntil('another member leads', 8000, () => leader.group.role !== 'leader');
 });
 
-test('no leadership goes to a member that would hand it back for its low disk', async () => {
-  const cluster = await begun();
-  const leader = leaderOf(cluster) ?? assert.fail();
-  const drained = leader.group.self;
-  const others = [...cluster.nodes.values()].filter(({ actor }) => actor !== drained);
-  const terms = (): number[] => [...cluster.node(drained).groups.all].map(({ term }) => term);
-  const leads = (): boolean => [...cluster.node(drained).groups.all].some(({ role }) => role === 'leader');
-  for (const { groups } of others) groups.diskPressureChanged('low');
-  await done(cluster, leader.drain({ actor: drained, instance: memberOf(drained).instance, isDrained: true }));
-  await cluster.advance(3000);
-  const before = terms();
-  await cluster.advance(20_000);
-  assert.deepEqual(terms(), before);
+for (const why of ['drained', 'leaving'])
+  test(`a member that is ${why} hands nothing to one that would hand it back for its low disk`, async () => {
+    const cluster = await begun();
+    const leader = leaderOf(cluster) ?? assert.fail();
+    const drained = leader.group.self;
+    const others = [...cluster.nodes.values()].filter(({ actor }) => actor !== drained);
+    const terms = (): number[] => [...cluster.node(drained).groups.all].map(({ term }) => term);
+    const leads = (): boolean => [...cluster.node(drained).groups.all].some(({ role }) => role === 'leader');
+    for (const { groups } of others) groups.diskPressureChanged('low');
+    fateOf(
+      why === 'drained' ? leader.drain({ ...memberOf(drained), isDrained: true }) : leader.remove(memberOf(drained)),
+    );
+    await cluster.advance(8000);
+    const before = terms();
+    await cluster.advance(8000);
+    assert.deepEqual(terms(), before);
 
-  for (const { groups } of others) groups.diskPressureChanged('ok');
-  await cluster.advanceUntil('it leads nothing', 5000, () => !leads());
-});
+    for (const { groups } of others) groups.diskPressureChanged('ok');
+    await cluster.advanceUntil('it leads nothing', 5000, () => !leads());
+  });

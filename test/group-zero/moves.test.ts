@@ -1,12 +1,12 @@
 /** Streams that move: orders of events that a search at random hardly meets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, logIndex, present } from '../../src/base/index.js';
-import { CLUSTER_GROUP } from '../../src/cluster/index.js';
+import { actorId, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
+import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
 import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
 import type { Letter } from '../../src/sim/process.js';
 import { fateOf, memberOf } from '../support/group-parts.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
 
 const STREAM = groupId(2);
 const WITHIN_MS = 20_000;
@@ -90,4 +90,74 @@ test('a stream gets its first settings although all its nodes crash before it ha
   for (const actor of [1, 2, 3]) cluster.start(actor);
   const maxEvents = (): number | undefined => cluster.node(1).streams.get(STREAM)?.state.settings?.maxEvents;
   await cluster.advanceUntil('the settings are in force', WITHIN_MS, () => maxEvents() === 5);
+});
+
+const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
+  [...nodes.values()].map(({ cluster }) => cluster).find(({ group }) => group.role === 'leader');
+
+/** Makes a stream on members that are not `away`, and resolves with its group once that has committed an event. */
+async function create(cluster: TestCluster, name: string, replicas: number, away: number[]): Promise<GroupId> {
+  await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
+  const leader = present(clusterLeader(cluster), 'it is led');
+  fateOf(leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, away: away.map(actorId) }));
+  await cluster.advance(2000);
+  const { group, placement } = present(leader.streamNamed(name), 'it is made');
+  const appended = fateOf(cluster.stream(placement?.leader ?? 0, group).submit(batch()));
+  await cluster.advanceUntil('it has an event', WITHIN_MS, () => appended.state === 'resolved');
+  return group;
+}
+
+test('a member stays in group 0 while a stream needs it that the leader of group 0 does not have', async () => {
+  const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
+  await create(cluster, 'on-2', 1, [1, 3]);
+  const stream = await create(cluster, 'on-1', 1, [2, 3]);
+  cluster.loses = (letter) => 'group' in letter && letter.group === stream;
+  const leaving = cluster.node(1).cluster;
+  const removed = fateOf(leaving.remove(memberOf(actorId(1))));
+  await cluster.advance(5000);
+  assert.equal(clusterLeader(cluster)?.group.self, 2);
+  assert.deepEqual(leaving.streamNamed('on-1')?.placement?.replicas, [3]);
+  assert.deepEqual([removed.state, leaving.group.members.hasLeft], ['pending', false]);
+
+  cluster.loses = () => false;
+  await cluster.advanceUntil('it is removed', 4000, () => removed.state === 'resolved');
+  assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
+});
+
+test('a stream that has lost its majority with a node keeps its successor out of no other group', async () => {
+  const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
+  await create(cluster, 'lost', 2, [2]);
+  const healthy = await create(cluster, 'healthy', 3, []);
+  const successor = { ...memberOf(actorId(3)), instance: 'f'.repeat(32) };
+  cluster.crash(3, 'refused');
+  cluster.emptyDisk(3);
+  cluster.start(3, successor);
+  const voucher = { ...successor, index: 100, by: 'key', signature: 'it' };
+  fateOf(cluster.node(1).cluster.takeIn(successor, voucher, memberOf(actorId(3)).instance));
+  await cluster.advanceUntil('it votes', WITHIN_MS, () =>
+    [CLUSTER_GROUP, GROUP, healthy].every((id) => {
+      const { voters = [], members = [] } = cluster.node(1).groups.group(id)?.membership ?? {};
+      return voters.length === 3 && members.some(({ instance }) => instance === successor.instance);
+    }),
+  );
+});
+
+test('copies to a full disk hold up no copy to another member, and no more of them are begun', async () => {
+  const cluster = new TestCluster({ founders: [1], spares: [2, 3], reconciles: true, segmentRecords: 100 });
+  const streams: GroupId[] = [];
+  for (let made = 0; made < 9; made++) streams.push(await create(cluster, `s${made}`, 1, []));
+  const votesOf = (actor: number): number =>
+    streams.filter((id) => cluster.node(actor).groups.group(id)?.membership.voters.includes(actorId(actor))).length;
+  const learnersOn2 = (): number =>
+    streams.filter((id) => cluster.node(1).groups.group(id)?.membership.learners.includes(actorId(2))).length;
+  for (const actor of [2, 3]) {
+    cluster.start(actor).groups.diskPressureChanged(actor === 2 ? 'full' : 'ok');
+    const member = memberOf(actorId(actor));
+    fateOf(cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }));
+    await cluster.advance(2000);
+  }
+  await cluster.advanceUntil('node 3 has its share', WITHIN_MS, () => votesOf(3) === 3);
+  assert.ok(learnersOn2() <= LIMITS.streamsCopied);
+  cluster.node(2).groups.diskPressureChanged('ok');
+  await cluster.advanceUntil('node 2 has its share', WITHIN_MS, () => votesOf(2) === 3);
 });
