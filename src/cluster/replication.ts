@@ -197,8 +197,8 @@ export class Replication {
         seat,
         clock,
       );
-    if (isNamedIn(groups(), seat) || !(await this.isLetGoElsewhere(seat, options))) return false;
-    return await haveLetGo(groups(), seat, clock);
+    if (isNamedIn(groups(), seat)) return false;
+    return (await this.isLetGoElsewhere(seat, options)) && (await this.hasLetGo(seat));
   }
 
   /** Of the streams that this node does not have, each is answered for by one that has it. */

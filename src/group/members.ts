@@ -28,7 +28,7 @@ export class Members {
 
   /**
    * Those of `candidates`, in their order, that would take over from this leader at once and not hand back: they vote,
-   * hold what is committed, and have said that they have disk space.
+   * hold what is committed, and have said that they have disk space, unless this node lacks it as well.
    */
   successorsAmong(candidates: readonly ActorId[]): Seat[] {
     const { core } = this.parts;
@@ -36,7 +36,8 @@ export class Members {
     const isReady = (actor: ActorId): boolean => {
       const progress = core.progressOf(actor);
       if (progress === undefined || !voters.includes(actor)) return false;
-      return progress.matchIndex >= core.commitIndex && progress.confirmedRound > 0 && progress.diskPressure === 'ok';
+      const wouldHandBack = progress.diskPressure !== 'ok' && core.diskPressure === 'ok';
+      return progress.matchIndex >= core.commitIndex && progress.confirmedRound > 0 && !wouldHandBack;
     };
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }

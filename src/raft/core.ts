@@ -103,10 +103,7 @@ export class RaftCore {
     return this.server.log.termAt(index);
   }
 
-  /**
-   * The leader's first entry in its term: only when this is committed does it know what is. Undefined where this
-   * server does not lead.
-   */
+  /** A leader's first entry in its term: only when this is committed does it know what is. Others have none. */
   get noopIndex(): LogIndex | undefined {
     return this.leading?.noopIndex;
   }
@@ -130,6 +127,10 @@ export class RaftCore {
   /** The servers that get the log from this one now; none where it does not lead. */
   get followers(): ActorId[] {
     return [...(this.leading?.progress.keys() ?? [])];
+  }
+
+  get diskPressure(): DiskPressure {
+    return this.server.diskPressure;
   }
 
   /** What this server knows of a follower; undefined where it does not lead one of that id. */

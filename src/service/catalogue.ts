@@ -11,11 +11,13 @@ import {
   logIndex,
   type Member,
   messageOf,
+  sameSeat,
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import { checkStreamName } from '../event/index.js';
 import {
   type CatalogueEntry,
+  type ClusterState,
   isHeldBy,
   type Placement,
   type RestoredStream,
@@ -175,7 +177,7 @@ export class Catalogue {
   /** How many replicas vote, as a majority of them confirms; undefined where none does, or the catalogue tells. */
   private async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
     const placement = this.cluster.streamNamed(stream)?.placement;
-    if (placement === undefined || !hasNewReplicas(placement)) return undefined;
+    if (placement === undefined || !hasNewReplicas(placement, this.cluster.state)) return undefined;
     try {
       return await this.countVoters(caller, { stream }, AbortSignal.timeout(LIMITS.readIndexTimeoutMs));
     } catch (error) {
@@ -269,7 +271,11 @@ export class Catalogue {
     if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0, mayLackVoters: false };
     // The catalogue does not say from where a stream has moved, nor whether that has ended.
     const holders = placement.later.length > 0 ? cluster.state.members.map(({ actor }) => actor) : placement.replicas;
-    return { holders, replicas: placement.replicas.length, mayLackVoters: hasNewReplicas(placement) };
+    return {
+      holders,
+      replicas: placement.replicas.length,
+      mayLackVoters: hasNewReplicas(placement, this.cluster.state),
+    };
   }
 
   private async createHere(
@@ -297,9 +303,10 @@ export class Catalogue {
   }
 }
 
-/** Whether a stream is to have a replica that it did not begin with. */
-function hasNewReplicas({ founders, later }: Placement): boolean {
-  return founders.length === 0 || later.length > 0;
+/** Whether a stream is to have a replica that it did not begin with, such as that of a node that replaced a founder. */
+function hasNewReplicas({ replicas, founders, later }: Placement, { members }: ClusterState): boolean {
+  const holders = members.filter(({ actor }) => replicas.includes(actor));
+  return later.length > 0 || holders.some((holder) => !founders.some((founder) => sameSeat(founder, holder)));
 }
 
 /** What an earlier restore has left of that name: its node died, or it will find that another took its place. */

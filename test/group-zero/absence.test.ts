@@ -159,11 +159,14 @@ for (const why of ['drained', 'leaving'])
     const others = [...cluster.nodes.values()].filter(({ actor }) => actor !== drained);
     const terms = (): number[] => [...cluster.node(drained).groups.all].map(({ term }) => term);
     const leads = (): boolean => [...cluster.node(drained).groups.all].some(({ role }) => role === 'leader');
+    const { term } = leader.group;
     for (const { groups } of others) groups.diskPressureChanged('low');
     fateOf(
       why === 'drained' ? leader.drain({ ...memberOf(drained), isDrained: true }) : leader.remove(memberOf(drained)),
     );
     await cluster.advance(8000);
+    // The leader may hand over once before it has heard of the disks.
+    assert.ok(leader.group.term <= term + 2, `${leader.group.term - term} elections`);
     const before = terms();
     await cluster.advance(8000);
     assert.deepEqual(terms(), before);
@@ -171,3 +174,14 @@ for (const why of ['drained', 'leaving'])
     for (const { groups } of others) groups.diskPressureChanged('ok');
     await cluster.advanceUntil('it leads nothing', 5000, () => !leads());
   });
+
+test('a member can be drained while all disks are low, as to give it a larger one', async () => {
+  const cluster = await begun();
+  for (const { groups } of cluster.nodes.values()) groups.diskPressureChanged('low');
+  await cluster.advance(3000);
+  const drained = leaderOf(cluster)?.group.self ?? assert.fail();
+  await done(cluster, leaderOf(cluster)?.drain({ ...memberOf(drained), isDrained: true }));
+  await cluster.advanceUntil('it leads nothing', 3000, () =>
+    [...cluster.node(drained).groups.all].every(({ role }) => role !== 'leader'),
+  );
+});

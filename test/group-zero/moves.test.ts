@@ -1,7 +1,7 @@
 /** Streams that move: orders of events that a search at random hardly meets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
+import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
 import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
 import type { Letter } from '../../src/sim/process.js';
@@ -122,6 +122,15 @@ test('a member stays in group 0 while a stream needs it that the leader of group
   cluster.loses = () => false;
   await cluster.advanceUntil('it is removed', 4000, () => removed.state === 'resolved');
   assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
+});
+
+test('a member stays in group 0 while the leader of group 0 has yet to make the replica that it is to get', async () => {
+  const cluster = new TestCluster({ founders: [1, 2], reconciles: true, segmentRecords: 100 });
+  await create(cluster, 'on-2', 1, [1]);
+  cluster.node(1).storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));
+  fateOf(cluster.node(1).cluster.remove(memberOf(actorId(2))));
+  await cluster.advance(5000);
+  assert.deepEqual(cluster.node(1).cluster.group.membership.voters, [1, 2]);
 });
 
 test('a stream that has lost its majority with a node keeps its successor out of no other group', async () => {

@@ -22,7 +22,8 @@ export interface HistoryShape {
 
 /**
  * A simulated cluster in which streams are made, written, moved and deleted, while nodes lose their power, are cut off,
- * or hear nothing of the catalogue. The seed decides everything, and {@link StreamInvariants} are checked throughout.
+ * run out of disk space, or hear nothing of the catalogue. The seed decides everything, and {@link StreamInvariants}
+ * are checked throughout.
  */
 export class StreamHistory {
   readonly counts = { created: 0, deleted: 0, appended: 0, faults: 0 };
@@ -163,7 +164,7 @@ export class StreamHistory {
   private beginFault(): () => void {
     const { cluster } = this;
     const node = this.anyOf([...cluster.nodes.values()]);
-    const kind = this.anyOf(['power', 'power', 'cut', 'catalogue', 'streams'] as const);
+    const kind = this.anyOf(['power', 'power', 'cut', 'catalogue', 'streams', 'low', 'full'] as const);
     this.counts.faults++;
     if (kind === 'power') {
       cluster.crash(node.actor, 'refused');
@@ -171,6 +172,10 @@ export class StreamHistory {
       const disk = present(node.storage.disks.get(CLUSTER_GROUP), 'every node has group 0');
       disk.commitIndex = logIndex(Math.max(0, disk.commitIndex - Math.floor(this.random() * 8)));
       return () => cluster.start(node.actor);
+    }
+    if (kind === 'low' || kind === 'full') {
+      node.groups.diskPressureChanged(kind);
+      return () => node.groups.diskPressureChanged('ok');
     }
     if (kind === 'cut') {
       cluster.cut(node.actor);

@@ -1,9 +1,10 @@
 import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameSeat } from '../../base/index.js';
 import type { Admission, CommandPlace, Decision, MachineKind } from '../state-machine.js';
 import { type AccountName, accountNamed, refusalOfAccount, wrongPassword } from './accounts.js';
-import { type NewStream, streamNamed, streamOf } from './catalogue.js';
+import { type NewStream, type RestoredStream, streamNamed, streamOf } from './catalogue.js';
 import type { ClusterCommand, ClusterState, MemberCommand } from './cluster-commands.js';
 import { ClusterMachine } from './cluster-machine.js';
+import { standingOf } from './placement.js';
 
 const APPEND: Decision = { kind: 'append' };
 
@@ -51,9 +52,7 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
         : undefined;
     }
     case 'stream-restored':
-      return streamOf(state, command.content.group)?.restoredBy === undefined
-        ? new FlotillaError('NOT_FOUND', 'the stream is not being restored any more')
-        : undefined;
+      return refusalOfRestored(command.content, state);
     case 'api-key':
       return refusalOfAccount('API key', state.apiKeys, command.content);
     case 'api-key-secret':
@@ -86,6 +85,14 @@ function refusalOfStream({ name }: NewStream, state: ClusterState): FlotillaErro
   if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `there is a stream "${holder.name}"`);
   if (state.streams.length < LIMITS.streams) return undefined;
   return new FlotillaError('LIMIT_REACHED', `a cluster has at most ${LIMITS.streams} streams: delete one first`);
+}
+
+function refusalOfRestored({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
+  const restoredBy = streamOf(state, group)?.restoredBy;
+  if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is not being restored any more');
+  // It has the only copy, and may have been told to stop by now.
+  if (!isWhole || standingOf(state.members).staying.includes(restoredBy)) return undefined;
+  return new FlotillaError('NOT_READY', `actor ${restoredBy} is being removed: restore the stream at another node`);
 }
 
 function refusalOfMember({ content, predecessor }: MemberCommand, state: ClusterState): FlotillaError | undefined {

@@ -113,3 +113,19 @@ test('a stream that is there can be deleted, but for the one that belongs to the
   assert.equal(decided(deletion(1), machine), 'INVALID_ARGUMENT');
   assert.equal(decided(deletion(3), machine), 'NOT_FOUND');
 });
+
+test('a node that is being removed can give up a restore, and not finish it', () => {
+  const machine = founded(
+    clusterCommand('stream', LEADER, {
+      name: 'a',
+      incarnation: 'b'.repeat(32),
+      replicas: 3,
+      away: [],
+      restoredBy: LEADER,
+    }),
+    leavingCommand(LEADER, member(LEADER)),
+  );
+  const { group } = machine.state.streams.at(-1) ?? assert.fail();
+  const end = (isWhole: boolean): ClusterCommand => clusterCommand('stream-restored', LEADER, { group, isWhole });
+  assert.deepEqual([decided(end(true), machine), decided(end(false), machine)], ['NOT_READY', 'append']);
+});
