@@ -43,7 +43,8 @@ Examples:
 }
 
 /** What an operator has to know before using it. */
-function warningOf({ actorId, directory, clusterId, streams, others }: Survivor, dataDir: string): string {
+function warningOf(survivor: Survivor, dataDir: string): string {
+  const { actorId, directory, clusterId, streams, others } = survivor;
   const command = `flotilla cluster recover -d ${dataDir} -A ${actorId}`;
   if (streams === undefined)
     return (
@@ -53,7 +54,7 @@ function warningOf({ actorId, directory, clusterId, streams, others }: Survivor,
   return `Actor ${actorId} of cluster ${clusterId}, stopped, in ${directory}, holds:
 
 ${streams.map(lineOf).join('\n')}
-
+${lossOf(survivor)}
 Recovering it makes it the only member of a NEW cluster. Given up for good:
 
 ${others.map((other) => `  actor ${other.actorId}, ${other.address}`).join('\n')}
@@ -78,16 +79,27 @@ Nothing was changed. To go ahead:
 `;
 }
 
-function reportOf({ actorId, directory, clusterId, streams = [] }: Survivor, dataDir: string): string {
+function reportOf(survivor: Survivor, dataDir: string): string {
+  const { actorId, directory, clusterId, streams = [] } = survivor;
   return `Actor ${actorId} in ${directory} is the only member of the new cluster ${clusterId}. It holds:
 
 ${streams.map(lineOf).join('\n')}
-
+${lossOf(survivor)}
 What to do next:
 1. Move away the data of all former members: they must never be started on it.
 2. Start this node as before: flotilla -d ${dataDir} -A ${actorId} …
 3. Start new nodes on empty directories, with this node as --peer-addr. They get
    all events and vote once they have caught up; the former actor ids are free.
+`;
+}
+
+function lossOf({ lostStreams }: Survivor): string {
+  if (lostStreams.length === 0) return '';
+  return `
+It has NO replica of these streams, and the new cluster lacks them. Keep the data
+of the members that had them: \`flotilla dump\` reads a stream from a stopped node.
+
+${lostStreams.map(({ stream, actorIds }) => `  stream ${stream}: on actor ${actorIds.join(', ')}`).join('\n')}
 `;
 }
 

@@ -58,7 +58,7 @@ export function restoreCommand(): Command {
 async function verify(backup: string, settings: Settings): Promise<number> {
   const { backupsIn, verifyBackup } = await import('../src/offline/index.js');
   let exit: number = EXIT.success;
-  for (const each of (await backupsIn(backup)) ?? [backup]) {
+  for (const each of (await backupsIn(backup))?.map(({ path }) => path) ?? [backup]) {
     const found = await withProgress('checking', (say) =>
       verifyBackup(each, ({ bytes, of }) => say(`checking: ${sizeText(bytes)} of ${sizeText(of)}`)),
     );

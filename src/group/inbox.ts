@@ -16,6 +16,10 @@ export class Inbox {
   private handlers: Handlers | undefined;
   private isBusy = false;
 
+  get isOpen(): boolean {
+    return this.handlers !== undefined;
+  }
+
   /** Begins to take things in. */
   open(handlers: Handlers): void {
     this.handlers = handlers;

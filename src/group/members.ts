@@ -56,6 +56,11 @@ export class Members {
     return core.configurations.all.some(({ index, configuration }) => index > 0 && names(configuration));
   }
 
+  /** This node will hear of no further leader or commit: it has left the group, or stopped its part in it. */
+  get isOut(): boolean {
+    return !this.parts.inbox.isOpen || this.hasLeft;
+  }
+
   /** This node is a voter. A new replica is none until it has caught up. */
   get votes(): boolean {
     return this.parts.core.mayCampaign;

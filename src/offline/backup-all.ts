@@ -11,7 +11,8 @@ import { BackupFolder } from './backup-folder.js';
 const LIST = '@streams';
 
 interface BackupList {
-  readonly streams: readonly string[];
+  /** `replicas`: how many the stream had. */
+  readonly streams: readonly { readonly folder: string; readonly replicas: number }[];
 }
 
 export interface BackupAllOptions {
@@ -39,8 +40,8 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
   await makeDirectories(parent);
   if ((await BackupFolder.open(parent)).manifest !== undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `${parent} is the backup of one stream: use another directory for all`);
-  const held: string[] = [];
-  for (const { name: stream, incarnation } of streams) {
+  const held: BackupList['streams'][number][] = [];
+  for (const { name: stream, incarnation, actorIds } of streams) {
     const folder = `${stream}@${incarnation.slice(0, 8)}`;
     const directory = join(parent, folder);
     try {
@@ -50,7 +51,7 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
     }
     // What an earlier run has brought counts where this one fails.
     const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
-    if (manifest !== undefined) held.push(folder);
+    if (manifest !== undefined) held.push({ folder, replicas: actorIds.length });
   }
   const list: BackupList = { streams: held };
   await replaceCheckedFile(nodeDisk, join(parent, LIST), list);
@@ -60,8 +61,8 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
  * The backups of all streams that there were when the directory was written last; undefined where it is not one of all
  * streams.
  */
-export async function backupsIn(directory: string): Promise<string[] | undefined> {
+export async function backupsIn(directory: string): Promise<{ path: string; replicas: number }[] | undefined> {
   const parent = resolve(directory);
   const list = await readCheckedFile<BackupList>(nodeDisk, join(parent, LIST));
-  return list?.streams.map((folder) => join(parent, folder));
+  return list?.streams.map(({ folder, replicas }) => ({ path: join(parent, folder), replicas }));
 }

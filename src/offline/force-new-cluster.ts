@@ -59,6 +59,14 @@ export interface Survivor {
   readonly others: readonly { readonly actorId: number; readonly address: string }[];
   /** Undefined where a recovery was begun and has not ended: half of the logs are the new cluster's. */
   readonly streams: readonly SurvivingStream[] | undefined;
+  /** Streams of the cluster of which it has no replica: the new cluster lacks them. Not known once begun. */
+  readonly lostStreams: readonly LostStream[];
+}
+
+export interface LostStream {
+  readonly stream: string;
+  /** The members that were to have it. */
+  readonly actorIds: readonly number[];
 }
 
 export interface SurvivingStream {
@@ -102,7 +110,9 @@ export async function recoverSurvivor(
 ): Promise<Survivor> {
   return await withStoppedNode(options, async (folder) => {
     const { path, disk } = folder;
-    const { clusterId, groups } = (await readPlan(disk, path)) ?? (await begin(folder, newClusterId));
+    const begun = await readPlan(disk, path);
+    const { plan, lostStreams } = begun ? { plan: begun, lostStreams: [] } : await begin(folder, newClusterId);
+    const { clusterId, groups } = plan;
     for (const { group, incarnation } of groups) await renewIncarnation(folder, group, incarnation);
     const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
     await beginNewCluster(folder, { clusterId, incarnations });
@@ -110,13 +120,17 @@ export async function recoverSurvivor(
     await writeIdentity(path, identity, disk);
     await removePlan(disk, path);
     const recovered = { path, identity, disk };
-    return survivorOf(recovered, await heldBy(recovered));
+    return { ...survivorOf(recovered, await heldBy(recovered)), lostStreams };
   });
 }
 
-async function begin(folder: StoppedFolder, clusterId: string): Promise<NewClusterPlan> {
+async function begin(
+  folder: StoppedFolder,
+  clusterId: string,
+): Promise<{ plan: NewClusterPlan; lostStreams: LostStream[] }> {
   const { path, identity, disk } = folder;
-  const { logs, streams } = await heldBy(folder);
+  const held = await heldBy(folder);
+  const { logs, streams } = held;
   const memberships = [...logs.values()].map((log) => latestOf(log.memberships));
   // Other streams may have been on their way to this node, or away from it.
   const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
@@ -130,7 +144,7 @@ async function begin(folder: StoppedFolder, clusterId: string): Promise<NewClust
   }));
   const plan = { clusterId, groups };
   await writePlan(disk, path, plan);
-  return plan;
+  return { plan, lostStreams: lostWith(held) };
 }
 
 async function withStoppedNode<Result>(
@@ -211,7 +225,14 @@ function survivorOf({ path, identity }: StoppedFolder, held: Held | undefined): 
         lastCounter: tail.nextCounter - 1,
         voters: latestOf(memberships).voters,
       })),
+    lostStreams: held === undefined ? [] : lostWith(held),
   };
+}
+
+function lostWith({ logs, streams }: Held): LostStream[] {
+  return streams
+    .filter(({ group }) => !logs.has(group))
+    .map(({ name, placement }) => ({ stream: name, actorIds: placement?.replicas ?? [] }));
 }
 
 function refused(why: string): FlotillaError {

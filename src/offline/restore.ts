@@ -58,6 +58,8 @@ export interface RestoredLog {
 
 /** Where a backup goes in the new cluster. */
 interface Source {
+  /** How many replicas it is to get. */
+  readonly wanted: number;
   readonly backup: BackupFolder;
   readonly stream: string;
   readonly group: GroupId;
@@ -113,13 +115,15 @@ async function sourcesIn({ backupDirectory, point }: RestoreOptions, clusterId: 
     );
   const sources: Source[] = [];
   let next = DEFAULT_GROUP + 1;
-  for (const path of all ?? [resolve(backupDirectory)]) {
+  for (const { path, replicas } of all ?? [{ path: resolve(backupDirectory), replicas: 0 }]) {
     const backup = await BackupFolder.open(path);
     const manifest = backup.requireManifest();
     requireWithin(backup, point);
     const stream = all === undefined ? DEFAULT_STREAM : manifest.stream;
     const group = stream === DEFAULT_STREAM ? DEFAULT_GROUP : groupId(next++);
-    sources.push({ backup, stream, group, incarnation: incarnationOf(clusterId, stream) });
+    // It may have had fewer only because its cluster was small.
+    const wanted = Math.max(replicas, LIMITS.streamReplicasDefault);
+    sources.push({ backup, stream, group, wanted, incarnation: incarnationOf(clusterId, stream) });
   }
   if (sources.some(({ group }) => group === DEFAULT_GROUP)) return sources;
   throw invalidArgument(`${backupDirectory} lacks the stream "${DEFAULT_STREAM}": back all streams up again`);
@@ -151,9 +155,9 @@ async function found(storage: LevelStorage, identity: NewNode['identity'], sourc
   await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership: aloneWith(identity) });
   const alone = { replicas: [actor], leader: actor, founders: [], later: [] };
   const streams = sources
-    .map(({ stream: name, group: id, incarnation: own }): CatalogueEntry => {
+    .map(({ stream: name, group: id, incarnation: own, wanted }): CatalogueEntry => {
       const entry = { name, group: id, incarnation: own };
-      return id === DEFAULT_GROUP ? entry : { ...entry, placement: { wanted: LIMITS.streamReplicasDefault, ...alone } };
+      return id === DEFAULT_GROUP ? entry : { ...entry, placement: { wanted, ...alone } };
     })
     .sort((a, b) => a.group - b.group);
   // Where the node is started, it says so itself.

@@ -222,9 +222,14 @@ export class MemberSession {
     this.endWith(stream === undefined ? reason : withLeader(reason, this.options.streams, stream));
   }
 
-  /** A leader that is silent may be one no more long before its connection breaks. */
+  /**
+   * A leader that is silent may be one no more long before its connection breaks. And a replica that has moved away
+   * hears of no commit, which receipts wait for.
+   */
   private async endWithLeadership(stream: Stream, leader: number, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted && (stream.group.leader ?? leader) === leader) await stream.group.roleChanged(signal);
+    const { group } = stream;
+    while (!signal.aborted && !group.members.isOut && (group.leader ?? leader) === leader)
+      await group.roleChanged(signal);
     if (!signal.aborted) this.endWith(withLeader(leaderLost(), this.options.streams, stream));
   }
 

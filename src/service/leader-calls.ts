@@ -69,31 +69,24 @@ export class LeaderCalls {
     useCase: LeaderUseCase<Request, Answer, What>,
   ): LeaderCall<Request, Answer> {
     const { name, action, isRead, isNarrowed, run } = useCase;
-    const call: LeaderCall<Request, Answer> = async (caller, request, signal) => {
+    const call: LeaderCall<Request, Done<Answer>> = async (caller, request, signal) => {
       if (isNarrowed !== true) authorize(caller, action, request.stream);
       const scope = isNarrowed && namespacesFor(caller, action, request.stream);
+      // Only once: where the replica has gone meanwhile, what was done must not be answered with a refusal.
       const led = await find(request);
-      return await pointingAtLeader(this.streams, led, async () => {
+      const answer = await pointingAtLeader(this.streams, led, async () => {
         if (led.group.role === 'leader') return await run(led, request, scope, signal);
-        const { answer, appliedIndex } = await this.ask<Request, Answer>(
-          leaderElsewhere(led, caller),
-          useCase,
-          caller,
-          request,
-          signal,
-        );
+        const done = await this.ask<Request, Answer>(leaderElsewhere(led, caller), useCase, caller, request, signal);
         // Whoever asks this node next finds what has come of the call.
-        if (isRead !== true) await led.group.state.reachedByProposal(appliedIndex);
-        return answer;
+        if (isRead !== true) await led.group.state.reachedByProposal(done.appliedIndex);
+        return done.answer;
       });
+      return { answer, appliedIndex: led.group.state.appliedIndex };
     };
     this.calls.answerTo(name, async (caller, relay) => {
-      const request = relay.call.request as Request;
-      const answer = await call(caller, request, relay.signal);
-      const { appliedIndex } = (await find(request)).group.state;
-      await relay.send({ answer, appliedIndex } satisfies Done<Answer>);
+      await relay.send(await call(caller, relay.call.request as Request, relay.signal));
     });
-    return call;
+    return async (caller, request, signal) => (await call(caller, request, signal)).answer;
   }
 
   /** A use case that one certain node runs, whichever is asked. */

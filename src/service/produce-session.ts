@@ -1,4 +1,4 @@
-import { type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../base/index.js';
+import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../base/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { Stream, SubmittedBatch } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
@@ -28,6 +28,9 @@ export function proposed({ via }: Caller, stream: Stream, batch: SubmittedBatch)
   return via === undefined ? stream.submit(batch.body, batch) : stream.proposeFor(via, batch.body, batch);
 }
 
+/** The route of batches that are passed on. */
+const ELSEWHERE = 'elsewhere';
+
 /**
  * One producer's stream: takes batches in as they come, answers each when it is settled, and keeps at most so many open
  * at a time.
@@ -43,13 +46,15 @@ export class ProduceSession {
   /** Each is told when one more batch is settled. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
+  /** The session at another node has refused a batch: it ends this one when it knows of a leader. */
+  private endsElsewhere = false;
   private stream: Stream | undefined;
   /** What it sends to streams that only other nodes have. */
   private readonly passedOn = new Map<GroupId, PassedOnProducer>();
-  /** The leader and its term: on another route a batch might overtake those that are open. */
+  /** The leader and its term, or {@link ELSEWHERE}: on another route a batch might overtake those that are open. */
   private route = '';
   /** What the producer was told last of the leader and the members. */
-  private told = '';
+  private told: { readonly leader: ActorId; readonly news: string } | undefined;
   private readonly ending = new AbortController();
   private endWith: (error: unknown) => void = () => undefined;
   /** Rejects when the stream is to end, and never resolves. */
@@ -96,15 +101,25 @@ export class ProduceSession {
       const stream = knownStream(this.options.streams, batch.stream);
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
-      const route = `${stream.group.term} ${stream.group.leader}`;
-      if (route !== this.route && this.openBatches > 0) return this.allSettled().then(() => this.onBatch(numbered));
-      this.route = route;
+      if (!this.takeRoute(`${stream.group.term} ${stream.group.leader}`)) return this.takeLater(numbered);
       countEvents(this.options.caller, batch.content);
       void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
     } catch (error) {
       return this.refused(numbered, error);
     }
     return this.isFull() ? this.settled() : undefined;
+  }
+
+  /** False where batches are open on another one. */
+  private takeRoute(route: string): boolean {
+    if (route !== this.route && this.openBatches > 0) return false;
+    this.route = route;
+    return true;
+  }
+
+  private async takeLater(numbered: NumberedBatch): Promise<void> {
+    await this.allSettled();
+    await this.onBatch(numbered);
   }
 
   /** The batches behind it wait as long, and keep their order. */
@@ -117,10 +132,11 @@ export class ProduceSession {
     return await this.onBatch(numbered);
   }
 
-  private refused({ requestId, batch }: NumberedBatch, error: unknown): Promise<void> | undefined {
+  private refused(numbered: NumberedBatch, error: unknown): Promise<void> | undefined {
+    const { requestId, batch } = numbered;
     const isElsewhere = error instanceof StreamElsewhere && this.options.caller.via === undefined;
     if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
-    return this.passOn(requestId, batch, error);
+    return this.takeRoute(ELSEWHERE) ? this.passOn(requestId, batch, error) : this.takeLater(numbered);
   }
 
   private async passOn(requestId: string, batch: NewBatch, stream: StreamElsewhere): Promise<void> {
@@ -139,6 +155,10 @@ export class ProduceSession {
     const { caller, intake, calls } = this.options;
     const { signal } = this.ending;
     const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
+      if (answer.kind === 'failure' && mightGoInLater(answer.failure)) {
+        this.refusal ??= behind(answer.failure);
+        this.endsElsewhere = true;
+      }
       await this.send(answer);
       if (answer.kind !== 'leader') this.hasSettled(0);
     };
@@ -184,7 +204,7 @@ export class ProduceSession {
 
   private fail(requestId: string, error: unknown): Promise<void> | undefined {
     if (!(error instanceof FlotillaError)) throw error;
-    if (error.retryable || error.code === 'OUTCOME_UNKNOWN') {
+    if (mightGoInLater(error)) {
       this.refusal ??= behind(error);
       setImmediate(() => this.endBehindRefusal());
     }
@@ -198,9 +218,16 @@ export class ProduceSession {
    */
   private endBehindRefusal(): void {
     const { refusal, stream } = this;
-    if (refusal === undefined || this.openBatches > 0) return;
-    if (stream !== undefined && (stream.group.leader === undefined || this.newsOf(stream) !== this.told)) return;
-    this.endWith(refusal);
+    if (refusal === undefined || this.openBatches > 0 || this.endsElsewhere) return;
+    if (stream === undefined || !this.owesNewsOf(stream)) this.endWith(refusal);
+  }
+
+  /** The producer is yet to be told of a leader, and this node will be able to. */
+  private owesNewsOf(stream: Stream): boolean {
+    const { leader, members } = stream.group;
+    if (members.isOut) return false;
+    if (leader === undefined) return true;
+    return leader !== this.told?.leader && this.options.streams.leaderAddress(stream) !== undefined;
   }
 
   /**
@@ -215,26 +242,23 @@ export class ProduceSession {
 
   private async announceLeaders(stream: Stream): Promise<void> {
     while (!this.ending.signal.aborted && this.stream === stream) {
-      const { leader } = stream.group;
-      const address = this.options.streams.leaderAddress(stream);
-      const news = this.newsOf(stream);
-      if (leader !== undefined && address !== undefined && news !== this.told) {
-        this.told = news;
-        const members = this.options.streams.memberAddresses();
-        const isThisNode = leader === stream.group.self && this.options.caller.via === undefined;
-        await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
-        this.endBehindRefusal();
-      }
-      await stream.group.roleChanged(this.ending.signal);
+      // Before anything is awaited: a change meanwhile must not be missed.
+      const changed = stream.group.roleChanged(this.ending.signal);
+      await this.announceLeader(stream);
+      this.endBehindRefusal();
+      await changed;
     }
   }
 
-  private newsOf(stream: Stream): string {
-    return [
-      stream.group.leader,
-      this.options.streams.leaderAddress(stream),
-      ...this.options.streams.memberAddresses(),
-    ].join(' ');
+  private async announceLeader(stream: Stream): Promise<void> {
+    const { streams, caller } = this.options;
+    const { leader, self } = stream.group;
+    const [address, members] = [streams.leaderAddress(stream), streams.memberAddresses()];
+    const news = [leader, address, ...members].join(' ');
+    if (leader === undefined || address === undefined || news === this.told?.news) return;
+    this.told = { leader, news };
+    const isThisNode = leader === self && caller.via === undefined;
+    await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
   }
 
   /** A producer that is gone needs no answer: its stream has ended by itself. */
@@ -253,6 +277,10 @@ export class ProduceSession {
 
 function isCancelled(error: unknown): boolean {
   return error instanceof FlotillaError && error.code === 'CANCELLED';
+}
+
+function mightGoInLater({ retryable, code }: FlotillaError): boolean {
+  return retryable || code === 'OUTCOME_UNKNOWN';
 }
 
 /** What the batches behind a failed one are told: they were not proposed. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { FlotillaClient } from '../../src/client/index.js';
 import { proto } from '../../src/wire/index.js';
-import { type Cluster, withCluster } from '../support/cluster.js';
+import { type Cluster, withCluster, withReadyCluster } from '../support/cluster.js';
 import { type ClusterNode, readThrough } from '../support/cluster-node.js';
 import { flotilla } from '../support/command-process.js';
 import { readRequest } from '../support/read-request.js';
@@ -146,6 +146,20 @@ test('recover needs to be told which node is meant, and finds only what is there
     /^error: \/nowhere\/node-3 is no node that was part of a cluster[^\n]*\(INVALID_ARGUMENT\)\n$/,
   );
 });
+
+test(
+  'a recovery names the streams of which the survivor has no replica, before and afterwards',
+  withReadyCluster({}, async (cluster) => {
+    const { actorIds } = await cluster.client().createStream('alone', { replicas: 1 });
+    const survivor = cluster.nodes.find(({ actor }) => !actorIds.includes(actor)) ?? assert.fail();
+    await cluster.client({ hosts: survivor.address }).streams();
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    const recover = ['cluster', 'recover', '-d', cluster.dataDir, '-A', String(survivor.actor)];
+    assert.match((await flotilla(recover)).stdout, new RegExp(`NO replica[^]*stream alone: on actor ${actorIds[0]}\n`));
+    const { stdout } = await flotilla([...recover, '--yes-lose-events', '--json']);
+    assert.deepEqual(JSON.parse(stdout).lostStreams, [{ stream: 'alone', actorIds }]);
+  }),
+);
 
 async function incarnationOf(node: ClusterNode): Promise<string> {
   const client = node.connect();

@@ -124,7 +124,7 @@ test('a member stays in group 0 while a stream needs it that the leader of group
   assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
 });
 
-test('a member stays in group 0 while the leader of group 0 has yet to make the replica that it is to get', async () => {
+test("a member stays in group 0 while that group's leader has yet to make a replica of its stream", async () => {
   const cluster = new TestCluster({ founders: [1, 2], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1]);
   cluster.node(1).storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));

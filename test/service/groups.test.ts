@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
+import { callsOver } from '../../src/service/calls.js';
 import type { MemberStream } from '../../src/service/group-member.js';
 import { GroupUseCases } from '../../src/service/groups.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
@@ -10,6 +11,7 @@ import type { ParkedRequest, UnparkRequest } from '../../src/service/parked-even
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { callsAlone } from '../support/calls.js';
+import { fateOf } from '../support/group-parts.js';
 import { newReading } from '../support/reading.js';
 import { TestCluster } from '../support/test-cluster.js';
 
@@ -207,4 +209,31 @@ test('a member that reads no answers is held back', async () => {
   await node.does(async (groups) => void groups.consume(ANYBODY, member));
   await node.cluster.advance(100);
   assert.equal(taken, LIMITS.groupMemberEvents);
+});
+
+test('a member at a follower is told to join again when that replica goes', async () => {
+  const cluster = new TestCluster();
+  await cluster.elect(1);
+  const stream = cluster.stream(2);
+  const streams = { find: () => stream, seek: async () => stream, leaderAddress: () => '', memberAddresses: () => [] };
+  const never = (): Promise<void> => new Promise(() => undefined);
+  const calls = callsOver({ open: () => ({ send: never, receive: never, cancel: () => undefined }) }, streams);
+  const metrics = createMetrics();
+  metrics.close();
+  const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+  const fate = fateOf(
+    new GroupUseCases({ streams, intake, calls, reading: newReading() }).consume(ANYBODY, {
+      address: '',
+      answer: () => undefined,
+      receive: async (onRequest) => {
+        await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
+        await never();
+      },
+    }),
+  );
+  await cluster.advance(100);
+  assert.equal(fate.state, 'pending');
+  cluster.node(2).streams.remove(stream.group.id);
+  await cluster.advance(100);
+  assert.equal(fate.code, 'NOT_LEADER');
 });

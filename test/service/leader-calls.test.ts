@@ -187,3 +187,19 @@ test('without a leader nothing is passed on, and a node passes on only so much a
   );
   assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), { epoch: undefined }, 'then it does again');
 });
+
+test('what a leader has done is answered although its replica has gone meanwhile', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(1);
+  const [, atFollower] = [1, 2].map((actor) =>
+    nodes.at(actor).calls.leader.define({
+      name: 'last',
+      action: 'append',
+      run: async ({ group }) => {
+        nodes.cluster.node(actor).streams.remove(group.id);
+        return 'done';
+      },
+    }),
+  );
+  assert.equal(await nodes.outcome(present(atFollower, 'there are two')(CALLER, TILL)), 'done');
+});

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
+import type { Calls } from '../../src/service/calls.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
 import { Intake } from '../../src/service/intake.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce-messages.js';
-import { ProduceSession } from '../../src/service/produce-session.js';
+import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce-session.js';
+import type { PassedOn } from '../../src/service/relayed-calls.js';
+import { StreamElsewhere } from '../../src/service/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { callsAlone } from '../support/calls.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
 
 /** A producer's stream in memory: `ask` is what it sends, `answers` what it hears. */
 class FakeStream implements ProducerStream {
@@ -32,7 +35,15 @@ interface Scene {
   readonly stream: FakeStream;
   /** What was answered so far: codes, and kinds of answers. */
   readonly told: () => (string | undefined)[];
+  /** The addresses of the members. */
+  readonly members: string[];
   ask(requestId: number): void;
+}
+
+interface Surroundings {
+  /** Throws where the stream is not to be had here. */
+  readonly find?: () => void;
+  readonly calls?: ProduceSessionOptions['calls'];
 }
 
 /** A producer of node 2, whose stream the node ends with a failure. */
@@ -40,24 +51,25 @@ async function withProducer(
   context: TestContext,
   code: string,
   play: (scene: Scene) => Promise<void>,
-  isForming = false,
+  { find, calls }: Surroundings = {},
 ): Promise<void> {
   const cluster = new TestCluster();
   const metrics = createMetrics();
   context.after(() => metrics.close());
   const stream = new FakeStream();
+  const members = ['node1:3000', 'node2:3000', 'node3:3000'];
   const streams: Streams = {
     find: () => {
-      if (isForming) throw new FlotillaError('NOT_READY', 'the cluster is forming');
+      find?.();
       return cluster.stream(2);
     },
     seek: async () => cluster.stream(2),
     leaderAddress: ({ group: { leader } }) => (leader === undefined ? undefined : `node${leader}:3000`),
-    memberAddresses: () => ['node1:3000', 'node2:3000', 'node3:3000'],
+    memberAddresses: () => [...members],
   };
   const session = new ProduceSession({
     streams,
-    calls: callsAlone(streams),
+    calls: calls ?? callsAlone(streams),
     intake: new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
     metrics,
     caller: unrestricted('test'),
@@ -67,6 +79,7 @@ async function withProducer(
   await play({
     cluster,
     stream,
+    members,
     told: () => stream.answers.map((answer) => (answer.kind === 'failure' ? answer.failure.code : answer.kind)),
     ask: (requestId) =>
       void stream.ask({
@@ -104,7 +117,11 @@ test('a producer that came before the cluster has formed is to open another stre
       await cluster.settle();
       assert.deepEqual(told(), ['NOT_READY', 'NOT_READY']);
     },
-    true,
+    {
+      find: () => {
+        throw new FlotillaError('NOT_READY', 'the cluster is forming');
+      },
+    },
   ));
 
 test('a batch for the next leader waits for the last one, and is not taken in behind a refusal', (context) =>
@@ -124,3 +141,46 @@ test('a batch for the next leader waits for the last one, and is not taken in be
     assert.deepEqual(told(), ['leader', 'leader', 'NOT_LEADER', 'NOT_LEADER']);
     assert.deepEqual(await cluster.eventsOf(3), []);
   }));
+
+test('a stream that has refused a batch ends when its replica goes, although no leader is known', (context) =>
+  withProducer(context, 'NO_LEADER', async ({ cluster, ask }) => {
+    ask(1);
+    await cluster.settle();
+    cluster.node(2).streams.remove(GROUP);
+  }));
+
+test('a stream that has refused a batch ends although a member has joined since it named the leader', (context) =>
+  withProducer(context, 'TOO_MANY_REQUESTS', async ({ cluster, stream, members, ask }) => {
+    await cluster.elect(1);
+    ask(1);
+    await cluster.settle();
+    members.push('node4:3000');
+    stream.ask({ requestId: '2', batch: new FlotillaError('TOO_MANY_REQUESTS', 'slow down') });
+  }));
+
+test('a batch is not taken in here behind one that was passed on and refused', (context) => {
+  const other = { isAsked: true, say: (_: unknown): unknown => undefined, end: (): void => undefined };
+  const open = (): PassedOn => ({
+    send: () => undefined,
+    cancel: () => undefined,
+    receive: (onAnswer) => new Promise((end) => Object.assign(other, { say: onAnswer, end })),
+  });
+  const calls = { relayed: { open }, elsewhere: { leaderOf: async () => actorId(1) } } as unknown as Calls;
+  const find = (): void => {
+    if (other.isAsked) throw new StreamElsewhere({ name: 'default', group: GROUP, incarnation: '' }, []);
+  };
+  const play = async ({ cluster, told, ask }: Scene): Promise<void> => {
+    await cluster.elect(2);
+    ask(1);
+    await cluster.settle();
+    // This node has got a replica.
+    other.isAsked = false;
+    ask(2);
+    await cluster.settle();
+    other.say({ kind: 'failure', requestId: '1', failure: { code: 'NOT_LEADER', message: 'it has handed over' } });
+    await cluster.advance(100);
+    other.end();
+    assert.deepEqual(told(), ['leader', 'NOT_LEADER', 'NOT_LEADER']);
+  };
+  return withProducer(context, 'NOT_LEADER', play, { find, calls });
+});

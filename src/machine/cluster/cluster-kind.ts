@@ -1,8 +1,8 @@
 import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameSeat } from '../../base/index.js';
 import type { Admission, CommandPlace, Decision, MachineKind } from '../state-machine.js';
 import { type AccountName, accountNamed, refusalOfAccount, wrongPassword } from './accounts.js';
-import { type NewStream, type RestoredStream, streamNamed, streamOf } from './catalogue.js';
-import type { ClusterCommand, ClusterState, MemberCommand } from './cluster-commands.js';
+import { type NewStream, streamNamed, streamOf } from './catalogue.js';
+import type { ClusterCommand, ClusterState, MemberCommand, RestoredStream } from './cluster-commands.js';
 import { ClusterMachine } from './cluster-machine.js';
 import { standingOf } from './placement.js';
 
