@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { setup } from './setup.mjs';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
-/** Seeds that one process runs. It takes fifty of them until its code is compiled, and twice as fast. */
+/** Seeds that one process runs. After some fifty of them its code is optimised, and runs twice as fast. */
 const SHARE = 500;
 const TOLD_EVERY_MS = 60_000;
 
