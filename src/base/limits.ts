@@ -303,6 +303,8 @@ export const LIMITS = {
   /** The journal is drained when its records take so much memory, and by so many groups beside each write. */
   journalBytes: 16 * MiB,
   groupsFlushedAtOnce: 8,
+  /** No replica is made with less free disk space. One takes some 60 KiB, and many come between two measurements. */
+  newGroupFreeBytes: 4 * MiB,
   /** The open segments of all groups hold as much in LevelDB's memory as so many full ones. */
   bufferedSegments: 8,
   /** A node with more groups than this awake sends only so many heartbeats of each in an election time-out. */

@@ -32,6 +32,8 @@ export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
  */
 export class ReplicaReconciler extends ReconcilingLoop {
   private readonly options: ReplicaReconcilerOptions;
+  /** They have ended, and are still stored. None may begin again: its log tells only what it held when it was opened. */
+  private readonly retiring = new Set<GroupId>();
 
   constructor(options: ReplicaReconcilerOptions) {
     super(options);
@@ -43,13 +45,15 @@ export class ReplicaReconciler extends ReconcilingLoop {
     try {
       const kept = [...storage.groups(), ...storage.retiredGroups()];
       for (const group of leftOver(cluster.state, kept)) await this.remove(group);
-      for (const { group } of this.stored) begin(group);
+      for (const { group } of this.stored) if (!this.retiring.has(group)) begin(group);
+      for (const group of this.retiring) await this.retire(group);
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // This node may lag behind: a stream that was deleted must not begin anew.
       await cluster.group.confirmReadIndex();
       const made = await Promise.allSettled(this.missing.map((entry) => this.make(entry)));
-      for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
+      // Also where a replica could not be made: what goes gives the disk space.
       for (const entry of this.abandoned) if (await isLetGo(entry)) await this.retire(entry.group);
+      for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
       return this.movedAway.length === 0 ? 'done' : 'later';
     } catch (error) {
       if (error instanceof FlotillaError) throw error;
@@ -97,14 +101,17 @@ export class ReplicaReconciler extends ReconcilingLoop {
 
   private async retire(group: GroupId): Promise<void> {
     const { storage, end } = this.options;
+    this.retiring.add(group);
     end(group);
     await storage.retireGroup(group);
+    this.retiring.delete(group);
   }
 
   private async remove(group: GroupId): Promise<void> {
     const { storage, end } = this.options;
     end(group);
     await storage.removeGroup(group);
+    this.retiring.delete(group);
   }
 }
 

@@ -36,6 +36,7 @@ export class LogCutter {
     try {
       for (let through = this.cutPoint(); through > core.beginIndex; through = this.cutPoint()) {
         const { before } = await stored.checkpointAt(through);
+        if (!inbox.isOpen) break;
         // A snapshot may have taken the log's place meanwhile.
         if (through <= core.beginIndex) continue;
         core.cutThrough(through);

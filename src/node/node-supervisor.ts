@@ -185,6 +185,9 @@ class NodeSupervisor {
       const storage = await this.openSoundStorage({
         onFailure: (error) => run.node?.fail(error),
         isDiskOk: () => run.space?.pressure === 'ok',
+        // A node that joins makes its first two groups whatever the disk says.
+        hasSpaceForGroup: () =>
+          directory.identity.clusterId === undefined || (run.space?.freeBytes ?? 0) >= LIMITS.newGroupFreeBytes,
       });
       run.storage = storage;
       await ballast.leave(LIMITS.runningSpareBytes);
@@ -231,7 +234,9 @@ class NodeSupervisor {
   }
 
   /** Damage that bars voting is found here; where others have the data, the node begins anew. */
-  private async openSoundStorage(hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk'>): Promise<LevelStorage> {
+  private async openSoundStorage(
+    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceForGroup'>,
+  ): Promise<LevelStorage> {
     const { directory, metrics, logging } = this.parts;
     const { segmentBytes } = this;
     const observer = observeHealing(metrics, logging.logger('storage'));

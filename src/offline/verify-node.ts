@@ -12,7 +12,14 @@ import {
 } from '../storage/directory/index.js';
 import { isRemoved } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
-import { isUnfinished, type JournaledRecords, journalPath, readJournal, Tombstones } from '../storage/log/index.js';
+import {
+  isUnfinished,
+  type JournaledRecords,
+  journalPath,
+  lostReplicas,
+  readJournal,
+  Tombstones,
+} from '../storage/log/index.js';
 import { viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
@@ -70,6 +77,12 @@ export async function verifyNode(
           what: 'missing, which every member has',
           remedy: 'replace',
         });
+    for (const group of lostReplicas(names))
+      damages.push({
+        file: join(groupsPathOf(path), String(group)),
+        what: 'missing, and this node had a replica there',
+        remedy: 'replace',
+      });
     return {
       path,
       actor,

@@ -22,6 +22,7 @@ import {
   type JournaledRecords,
   notStored,
   openGroup,
+  ReplicaNotes,
   Scrubber,
   Tombstones,
   tidyGroupsFolder,
@@ -43,6 +44,8 @@ export interface StorageOptions {
   readonly indexing?: boolean;
   /** Whether the disk has space for what can wait. Default: it has. */
   readonly isDiskOk?: () => boolean;
+  /** Whether a new group leaves the ballast alone, which the next start needs. Default: it does. */
+  readonly hasSpaceForGroup?: () => boolean;
   /** Told of damage and its repair. */
   readonly observer?: HealingObserver;
   /** Called once, with the first failure: the process must stop, and verify its data on the next start. */
@@ -69,8 +72,12 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly directory: StorageOptions['directory'];
   private readonly settings: GroupSettings;
   private readonly isDiskOk: () => boolean;
+  private readonly hasSpaceForGroup: () => boolean;
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
+  /** Groups that are being removed: they take no more writes. */
+  private readonly going = new Set<GroupId>();
+  private readonly notes: ReplicaNotes;
   private readonly indexer: NamespaceIndexer;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
@@ -91,15 +98,18 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     segmentBytes = defaultSegmentBytes(),
     indexing = true,
     isDiskOk = () => true,
+    hasSpaceForGroup = () => true,
     observer = UNOBSERVED,
     onFailure,
   }: StorageOptions) {
     const fail = (error: unknown): void => this.fail(error);
     this.directory = directory;
     this.isDiskOk = isDiskOk;
+    this.hasSpaceForGroup = hasSpaceForGroup;
     this.onFailure = onFailure;
+    this.notes = new ReplicaNotes(disk, directory.groupsPath);
     this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
-    this.healing = { source: undefined, observer };
+    this.healing = { source: undefined, observer, isDiskOk };
     const nameFilters = new ByteBudget(LIMITS.nameFilterBytes);
     this.settings = {
       disk,
@@ -124,10 +134,12 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   /** @internal */
   async openGroups(): Promise<void> {
     const names = await tidyGroupsFolder(this.settings, this.directory.groupsPath);
+    this.notes.requireNoneLost(names);
     await this.writer.journal.recover(names, async (journaled) => {
       const opening = groupIdsAmong(names).map((id) => this.opening.run(() => this.open(id, journaled)));
       for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
     });
+    await this.notes.complete(names);
   }
 
   private async open(id: GroupId, journaled: JournaledRecords): Promise<void> {
@@ -174,6 +186,8 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private async create(created: NewGroup): Promise<StreamLog> {
     if (this.failure !== undefined) throw this.failure;
     if (this.closed) throw closedStorage();
+    if (!this.hasSpaceForGroup())
+      throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk has no space for another replica");
     const path = this.pathOf(created.group);
     const present = this.stores.get(created.group);
     if (present !== undefined) {
@@ -182,14 +196,26 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       }
       this.stores.delete(created.group);
       await present.close(false);
+      await this.notes.remove(created.group);
       await removeDirectories(this.settings.disk, path);
     }
     // No start before this one can have written to it.
     const { bootCounter } = this.directory.identity;
     await createGroupFiles(path, created, bootCounter, this.settings);
-    const store = await openGroup(path, created.group, { bootCounter }, this.settings);
-    this.stores.set(created.group, store);
-    return store;
+    return await this.adopt(created.group, { bootCounter });
+  }
+
+  /** The folder of a new replica is in its place. A failure stops the node: its next start finds the folder. */
+  private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
+    try {
+      await this.notes.add(id);
+      const store = await openGroup(this.pathOf(id), id, boots, this.settings);
+      this.stores.set(id, store);
+      return store;
+    } catch (error) {
+      this.fail(error);
+      throw error;
+    }
   }
 
   /**
@@ -218,7 +244,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       await disk.rename(own.pathOf(group), path);
       await disk.syncDirectory(this.directory.groupsPath);
       await disk.remove(groupsPath);
-      this.stores.set(group, await openGroup(path, group, this.directory.identity, this.settings));
+      await this.adopt(group, this.directory.identity);
     };
     return {
       persist: async (write) => {
@@ -255,7 +281,11 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
   /** Calls are carried out in order: behind this one, none is left that writes to the group. */
   private lastWriteTo(id: GroupId): Promise<void> {
-    return this.persist([{ group: id, records: [] }]);
+    // An earlier attempt to remove it may have failed.
+    this.going.delete(id);
+    const written = this.persist([{ group: id, records: [] }]);
+    if (this.stores.has(id)) this.going.add(id);
+    return written;
   }
 
   /** The storage is not closed before it has ended. */
@@ -271,14 +301,16 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private async remove(id: GroupId): Promise<void> {
     const store = this.storeOf(id);
     await this.writer.dismiss(id);
+    this.going.delete(id);
     await store.close(false);
+    await this.notes.remove(id);
     await removeDirectories(this.settings.disk, this.pathOf(id));
   }
 
   persist(requests: readonly PersistRequest[]): Promise<void> {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     if (this.closed) return Promise.reject(closedStorage());
-    const unknown = requests.find(({ group }) => !this.stores.has(group));
+    const unknown = requests.find(({ group }) => !this.stores.has(group) || this.going.has(group));
     if (unknown !== undefined) return Promise.reject(notStored(unknown.group));
     return this.writer.persist(requests);
   }

@@ -1,8 +1,9 @@
 /** Groups come and go while the node runs: each is on the disk whole, or not at all, wherever the process ends. */
 import assert from 'node:assert/strict';
-import { cp, readdir } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { cp, readdir, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
 import type { NewGroup } from '../../src/group/index.js';
 import { FailingDisk } from './failing-disk.js';
@@ -79,7 +80,8 @@ async function leftAfterEach(
     const again = await openNode(t, left, SEGMENT_BYTES);
     const groups = again.storage.groups();
     found.push(groups.includes(COMING.group));
-    assert.deepEqual(await foldersIn(left), groups.map(String), `after ${changes} changes`);
+    const names = groups.includes(COMING.group) ? ['1', '7', '7.held'] : ['1'];
+    assert.deepEqual(await foldersIn(left), names, `after ${changes} changes`);
     await again.close();
   }
   return found;
@@ -128,4 +130,38 @@ test('a replica that comes back has the vote of the one that left, and knows whe
   assert.deepEqual(node.storage.retiredGroups(), [group]);
   await node.storage.removeGroup(group);
   assert.deepEqual(await foldersIn(dir), ['1']);
+});
+
+test('a start refuses where the folder of a replica is lost: it must not be made anew', async (t) => {
+  const dir = await scratchDirectory(t);
+  const node = await newNode(t, dir, SEGMENT_BYTES);
+  await node.storage.createGroup(COMING);
+  await node.close();
+  await rm(join(dirname(groupPath(dir)), '7'), { recursive: true });
+  await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /groups\/7 is missing/ });
+});
+
+test('a write that comes while its group is being removed is refused, and stops nothing', async (t) => {
+  const node = await newNode(t, await scratchDirectory(t), SEGMENT_BYTES);
+  await node.storage.createGroup(COMING);
+  const staying = new RecordChain();
+  let isRemoved = false;
+  const removed = node.storage.removeGroup(COMING.group).then(() => {
+    isRemoved = true;
+  });
+  const writes: Promise<void>[] = [];
+  for (; !isRemoved; await setImmediate()) {
+    writes.push(node.storage.persist(append(staying.addMany(1))));
+    writes.push(assert.rejects(node.storage.persist([{ group: COMING.group, records: [] }]), { code: 'NOT_FOUND' }));
+  }
+  await Promise.all([removed, ...writes]);
+  assert.deepEqual(node.failures, []);
+});
+
+test('no replica is begun on a disk without space for it', async (t) => {
+  const dir = await scratchDirectory(t);
+  await (await newNode(t, dir, SEGMENT_BYTES)).close();
+  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceForGroup: () => false });
+  await assert.rejects(node.storage.createGroup(COMING), { code: 'DISK_NEARLY_FULL' });
+  assert.deepEqual([await foldersIn(dir), node.failures], [['1'], []]);
 });

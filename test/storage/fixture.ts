@@ -18,7 +18,13 @@ import { systemClock } from '../../src/group/system-clock.js';
 import type { RecordKind } from '../../src/machine/index.js';
 import { StreamMachine } from '../../src/machine/stream/index.js';
 import type { Disk } from '../../src/storage/disk/disk.js';
-import { type LevelStorage, type NodeDirectory, openNodeDirectory, openStorage } from '../../src/storage/index.js';
+import {
+  type LevelStorage,
+  type NodeDirectory,
+  openNodeDirectory,
+  openStorage,
+  type StorageOptions,
+} from '../../src/storage/index.js';
 import {
   EMPTY_LOG_TAIL,
   encodeMembership,
@@ -112,6 +118,7 @@ export async function openNode(
   dataDir: string,
   segmentBytes = 64 * 1024,
   disk?: Disk,
+  space: Pick<StorageOptions, 'isDiskOk' | 'hasSpaceForGroup'> = {},
 ): Promise<OpenNode> {
   const directory = await openNodeDirectory({ dataDir, actor: actorId(1), hasPeers: false });
   const failures: unknown[] = [];
@@ -122,6 +129,7 @@ export async function openNode(
       clock: systemClock,
       machines: MACHINES,
       ...(disk === undefined ? {} : { disk }),
+      ...space,
       segmentBytes,
       onFailure: (error) => failures.push(error),
     });

@@ -179,7 +179,7 @@ export class ClusterNode {
   storedGroups(): string[] {
     const folder = join(this.options.dataDir, `node-${this.actor}`, 'groups');
     return readdirSync(folder)
-      .filter((name) => !name.endsWith('.tombstone') && !name.startsWith('journal'))
+      .filter((name) => !/\.(tombstone|held)$/.test(name) && !name.startsWith('journal'))
       .sort((a, b) => Number(a) - Number(b));
   }
 

@@ -124,6 +124,9 @@ export class SegmentRepairs {
     // Truncated and sealed anew, it ends with another record.
     const isObsolete = (): boolean => this.closed || !damaged.isSealed || damaged.isRetired || damaged.tail !== tail;
     await discardRebuilt(segmentsPath, disk);
+    // A write that finds no space would stop the node, and each start would meet the same damage.
+    if (!settings.healing.isDiskOk())
+      throw new FlotillaError('DISK_NEARLY_FULL', 'the disk has no space for a repair: free some');
     await disk.makeDirectory(rebuildingPath(segmentsPath));
     const prepared = await prepareSegment(rebuildingPath(segmentsPath), header.sequence, settings);
     const rebuilt = await Segment.begin(prepared, header);

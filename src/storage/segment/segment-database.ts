@@ -24,6 +24,8 @@ export interface HealingObserver {
 export interface Healing {
   source: RecordSource | undefined;
   readonly observer: HealingObserver;
+  /** Whether the disk has space for a second copy of a segment. */
+  readonly isDiskOk: () => boolean;
 }
 
 export const UNOBSERVED: HealingObserver = {

@@ -82,7 +82,13 @@ export class Segment implements Indexable {
   static async begin(prepared: PreparedSegment, header: Omit<SegmentHeader, 'sequence'>): Promise<Segment> {
     const { sequence, directory, database, settings } = prepared;
     const whole = { ...header, sequence };
-    await writeHeader(settings.disk, directory, whole);
+    try {
+      await writeHeader(settings.disk, directory, whole);
+    } catch (error) {
+      // Another attempt needs the lock of this database.
+      await database.retire();
+      throw error;
+    }
     return new Segment(directory, whole, database, settings, SegmentContents.empty(header.before));
   }
 

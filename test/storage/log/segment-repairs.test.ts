@@ -174,6 +174,21 @@ test('records of another history are not taken for the lost ones', async (t) => 
   for (const { index, checksum } of records) assert.equal(checksum, chain.records[index - 1]?.checksum);
 });
 
+test('a repair waits for disk space', async (t) => {
+  const { dir, chain } = await filledNode(t);
+  await DAMAGES['a segment without record files']?.(database(dir, 2));
+  const answers = [false, false];
+  const source = sourceOf(chain.records);
+  const isDiskOk = (): boolean => {
+    assert.ok(answers.length === 0 || source.asked.length === 0, 'it has begun without space');
+    return answers.pop() ?? true;
+  };
+  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { isDiskOk });
+  node.storage.heal(source);
+  assert.deepEqual(checksums(await readAll(node.storage)), checksums(chain.records));
+  assert.deepEqual([answers, node.failures], [[], []]);
+});
+
 test('the scrub finds and mends what is not read', async (t) => {
   const { dir, chain } = await filledNode(t);
   await DAMAGES['a segment with zeros for records']?.(database(dir, 2));
