@@ -253,6 +253,7 @@ export class Group<C extends Command, M extends StateMachine> {
     core.requirePlausible(from, message);
     inbox.post(() => {
       this.received = records;
+      if (message.type === 'append') this.members.heardOfCommit(message.commitIndex);
       core.step(from, message, clock.nowMs());
     });
   }

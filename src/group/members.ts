@@ -6,8 +6,13 @@ import { nothingProposed } from './proposals.js';
 
 /** The members of one group, and the changes of them while this node leads. */
 export class Members {
-  private readonly parts: Pick<GroupParts, 'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles'>;
+  private readonly parts: Pick<
+    GroupParts,
+    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored'
+  >;
   private seen: Membership;
+  /** What was committed when a leader first sent this node records. */
+  private backlogIndex: LogIndex | undefined;
 
   constructor(parts: Members['parts']) {
     this.parts = parts;
@@ -64,6 +69,20 @@ export class Members {
   /** This node is a voter. A new replica is none until it has caught up. */
   get votes(): boolean {
     return this.parts.core.mayCampaign;
+  }
+
+  /**
+   * This replica came after one that had moved away, and has yet to catch up. Its log names it as a voter for as long
+   * as it replays the time of the former one.
+   */
+  get isReplaying(): boolean {
+    const { core, stored } = this.parts;
+    return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
+  }
+
+  /** A leader has sent records, and said what is committed. */
+  heardOfCommit(index: LogIndex): void {
+    this.backlogIndex ??= index;
   }
 
   /** This node leads, or a leader still speaks to it. A learner that is removed half-way never reads of its removal. */

@@ -345,6 +345,6 @@ function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElec
 /** A new replica serves once it has caught up, and a replica that moves away for as long as the group needs it. */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
-  const { votes, takesPart } = replica.group.members;
-  return replica.group.role === 'leader' || (votes && (takesPart || isHeldBy(entry, self)));
+  const { votes, isReplaying, takesPart } = replica.group.members;
+  return replica.group.role === 'leader' || (votes && !isReplaying && (takesPart || isHeldBy(entry, self)));
 }

@@ -77,8 +77,9 @@ export class LeaderCalls {
       const answer = await pointingAtLeader(this.streams, led, async () => {
         if (led.group.role === 'leader') return await run(led, request, scope, signal);
         const done = await this.ask<Request, Answer>(leaderElsewhere(led, caller), useCase, caller, request, signal);
-        // Whoever asks this node next finds what has come of the call.
-        if (isRead !== true) await led.group.state.reachedByProposal(done.appliedIndex);
+        // Whoever asks this node next finds what has come of the call. The wait fails only where this replica has
+        // ended: then nobody can ask it, and the leader's answer holds all the same.
+        if (isRead !== true) await Promise.allSettled([led.group.state.reachedByProposal(done.appliedIndex)]);
         return done.answer;
       });
       return { answer, appliedIndex: led.group.state.appliedIndex };

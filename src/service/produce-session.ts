@@ -55,6 +55,8 @@ export class ProduceSession {
   private route = '';
   /** What the producer was told last of the leader and the members. */
   private told: { readonly leader: ActorId; readonly news: string } | undefined;
+  /** Aborted when the producer turns to another stream, and at the end. */
+  private announcing = new AbortController();
   private readonly ending = new AbortController();
   private endWith: (error: unknown) => void = () => undefined;
   /** Rejects when the stream is to end, and never resolves. */
@@ -77,6 +79,7 @@ export class ProduceSession {
       throw error;
     } finally {
       this.ending.abort();
+      this.announcing.abort();
     }
   }
 
@@ -237,13 +240,15 @@ export class ProduceSession {
   private announceLeaderOf(stream: Stream): void {
     if (this.stream === stream) return;
     this.stream = stream;
-    void this.announceLeaders(stream);
+    this.announcing.abort();
+    this.announcing = new AbortController();
+    void this.announceLeaders(stream, this.announcing.signal);
   }
 
-  private async announceLeaders(stream: Stream): Promise<void> {
-    while (!this.ending.signal.aborted && this.stream === stream) {
+  private async announceLeaders(stream: Stream, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.ending.signal.aborted) {
       // Before anything is awaited: a change meanwhile must not be missed.
-      const changed = stream.group.roleChanged(this.ending.signal);
+      const changed = stream.group.roleChanged(signal);
       await this.announceLeader(stream);
       this.endBehindRefusal();
       await changed;

@@ -5,6 +5,7 @@ import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, presen
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
 import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
 import type { Letter } from '../../src/sim/process.js';
+import { packBody } from '../../src/wire/index.js';
 import { fateOf, memberOf } from '../support/group-parts.js';
 import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
 
@@ -169,4 +170,48 @@ test('copies to a full disk hold up no copy to another member, and no more of th
   assert.ok(learnersOn2() <= LIMITS.streamsCopied);
   cluster.node(2).groups.diskPressureChanged('ok');
   await cluster.advanceUntil('node 2 has its share', WITHIN_MS, () => votesOf(2) === 3);
+});
+
+test('a replica that could not be removed at first does not begin again, and goes later', async () => {
+  const cluster = await withStream();
+  await untilVoters(cluster, '1,2,3');
+  const { storage, streams } = cluster.node(1);
+  let attempts = 0;
+  const retire = storage.retireGroup.bind(storage);
+  storage.retireGroup = (group) =>
+    ++attempts < 4 ? Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'no space for a tombstone')) : retire(group);
+  moveAwayFrom(cluster, 1);
+  await cluster.advanceUntil('node 1 has deleted its replica', WITHIN_MS, () => {
+    assert.ok(attempts === 0 || streams.get(STREAM) === undefined, 'it has begun again');
+    return !has(cluster, 1);
+  });
+});
+
+test('a replica that has come back is replaying while its log tells of its time as a voter', async () => {
+  const cluster = await withStream();
+  await untilVoters(cluster, '1,2,3');
+  const { group } = cluster.stream(2, STREAM);
+  cluster.crash(3, 'refused');
+  cluster.loses = (letter) => isOfStream(letter) && letter.to === 4;
+  await cluster.advanceUntil('node 4 is a learner', WITHIN_MS, () => group.membership.learners.length === 1);
+  // More than one message holds, so that the copy can stop half-way.
+  for (let made = 0; made < 3; made++) {
+    fateOf(cluster.stream(2, STREAM).submit(packBody([{ namespace: '/a', data: Buffer.alloc(700_000) }])));
+    await cluster.advance(50);
+  }
+  cluster.loses = () => false;
+  await untilVoters(cluster, '1,2,4');
+  cluster.start(3);
+  await cluster.advanceUntil('node 3 has deleted its replica', WITHIN_MS, () => !has(cluster, 3));
+  await cluster.advanceUntil('it is back', WITHIN_MS, () =>
+    cluster.node(5).cluster.state.members.every(({ isAway }) => isAway !== true),
+  );
+  const replica = () => cluster.node(3).streams.get(STREAM)?.group;
+  cluster.loses = (letter) => isOfStream(letter) && letter.to === 3 && replica()?.members.votes === true;
+  moveAwayFrom(cluster, 4);
+  await cluster.advanceUntil('its log names it as a voter', WITHIN_MS, () => replica()?.members.votes === true);
+  assert.deepEqual([group.membership.learners, replica()?.members.isReplaying], [[3], true]);
+  cluster.loses = () => false;
+  await untilVoters(cluster, '1,2,3');
+  assert.equal(replica()?.members.isReplaying, false);
 });

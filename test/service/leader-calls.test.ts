@@ -203,3 +203,11 @@ test('what a leader has done is answered although its replica has gone meanwhile
   );
   assert.equal(await nodes.outcome(present(atFollower, 'there are two')(CALLER, TILL)), 'done');
 });
+
+test('a follower that loses its replica still answers with what the leader has done', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(1);
+  nodes.cluster.loses = ({ to }) => to === 2;
+  nodes.answered = () => nodes.cluster.node(2).streams.remove(nodes.cluster.stream(2).group.id);
+  assert.deepEqual(await nodes.outcome(nodes.at(2).open(CALLER, TILL)), { epoch: FIRST_NAMED_EPOCH });
+});

@@ -124,7 +124,7 @@ export class WebhookMember {
         return true;
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        if (settlement.refused.length > 0 || error.code === 'DELIVERY_EXPIRED') return false;
+        if (settlement.refused.length > 0 || error.code === 'DELIVERY_EXPIRED' || LOST.has(error.code)) return false;
         await new Promise<void>((resolve) => {
           this.options.clock.after(LIMITS.webhookRetryMs, resolve);
         });
