@@ -219,9 +219,14 @@ export class ClusterMember {
           'ended, restore it again, or delete it',
       );
     if (entry === undefined || isServedBy(stream, entry, options.self.actor)) return stream;
+    throw this.elsewhere(entry);
+  }
+
+  /** Sends a call to the other members that have a stream. */
+  elsewhere(entry: CatalogueEntry): StreamElsewhere {
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
-    const others = this.members.filter(({ actor }) => actor !== options.self.actor);
-    throw new StreamElsewhere(
+    const others = this.members.filter(({ actor }) => actor !== this.options.self.actor);
+    return new StreamElsewhere(
       entry,
       others.sort((a, b) => isAway(a) - isAway(b)),
     );

@@ -186,8 +186,10 @@ class NodeSupervisor {
         onFailure: (error) => run.node?.fail(error),
         isDiskOk: () => run.space?.pressure === 'ok',
         // A node that joins makes its first two groups whatever the disk says.
-        hasSpaceForGroup: () =>
-          directory.identity.clusterId === undefined || (run.space?.freeBytes ?? 0) >= LIMITS.newGroupFreeBytes,
+        hasSpaceFor: (bytes) =>
+          directory.identity.clusterId === undefined ||
+          run.space?.pressure === 'ok' ||
+          (run.space?.freeBytes ?? 0) >= bytes,
       });
       run.storage = storage;
       await ballast.leave(LIMITS.runningSpareBytes);
@@ -235,7 +237,7 @@ class NodeSupervisor {
 
   /** Damage that bars voting is found here; where others have the data, the node begins anew. */
   private async openSoundStorage(
-    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceForGroup'>,
+    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceFor'>,
   ): Promise<LevelStorage> {
     const { directory, metrics, logging } = this.parts;
     const { segmentBytes } = this;

@@ -296,17 +296,24 @@ export class FlotillaNode implements Inside {
   }
 
   async seekStream(name: string): Promise<Stream> {
-    const { replication } = this.requireMember();
+    const member = this.requireMember();
+    const { replication } = member;
     await replication.catchUp();
     const stream = this.findStream(name);
     if (stream !== undefined) return stream;
     const quoted = JSON.stringify(name);
-    if (replication.cluster.streamNamed(name) === undefined)
+    const entry = replication.cluster.streamNamed(name);
+    if (entry === undefined)
       throw new FlotillaError(
         'NOT_FOUND',
         `stream: there is no stream ${quoted}: flotilla stream list tells which there are`,
       );
-    throw new FlotillaError('NOT_READY', `stream ${quoted} is being made on this node; nothing was done: try again`);
+    // The replica could not be made here, as on a full disk.
+    if ((entry.placement?.replicas.length ?? 0) > 1) throw member.elsewhere(entry);
+    throw new FlotillaError(
+      'NOT_READY',
+      `stream ${quoted} is being made on this node, or waits for disk space; nothing was done: try again`,
+    );
   }
 
   requireMember(): ClusterMember {

@@ -44,8 +44,8 @@ export interface StorageOptions {
   readonly indexing?: boolean;
   /** Whether the disk has space for what can wait. Default: it has. */
   readonly isDiskOk?: () => boolean;
-  /** Whether a new group leaves the ballast alone, which the next start needs. Default: it does. */
-  readonly hasSpaceForGroup?: () => boolean;
+  /** Whether so many bytes fit, and leave the ballast alone, which the next start needs. Default: they do. */
+  readonly hasSpaceFor?: (bytes: number) => boolean;
   /** Told of damage and its repair. */
   readonly observer?: HealingObserver;
   /** Called once, with the first failure: the process must stop, and verify its data on the next start. */
@@ -72,7 +72,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly directory: StorageOptions['directory'];
   private readonly settings: GroupSettings;
   private readonly isDiskOk: () => boolean;
-  private readonly hasSpaceForGroup: () => boolean;
+  private readonly hasSpaceFor: (bytes: number) => boolean;
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
   /** Groups that are being removed: they take no more writes. */
@@ -98,18 +98,18 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     segmentBytes = defaultSegmentBytes(),
     indexing = true,
     isDiskOk = () => true,
-    hasSpaceForGroup = () => true,
+    hasSpaceFor = () => true,
     observer = UNOBSERVED,
     onFailure,
   }: StorageOptions) {
     const fail = (error: unknown): void => this.fail(error);
     this.directory = directory;
     this.isDiskOk = isDiskOk;
-    this.hasSpaceForGroup = hasSpaceForGroup;
+    this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
     this.notes = new ReplicaNotes(disk, directory.groupsPath);
     this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
-    this.healing = { source: undefined, observer, isDiskOk };
+    this.healing = { source: undefined, observer, hasSpaceFor };
     const nameFilters = new ByteBudget(LIMITS.nameFilterBytes);
     this.settings = {
       disk,
@@ -186,7 +186,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private async create(created: NewGroup): Promise<StreamLog> {
     if (this.failure !== undefined) throw this.failure;
     if (this.closed) throw closedStorage();
-    if (!this.hasSpaceForGroup())
+    if (!this.hasSpaceFor(LIMITS.newGroupFreeBytes))
       throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk has no space for another replica");
     const path = this.pathOf(created.group);
     const present = this.stores.get(created.group);

@@ -161,7 +161,7 @@ test('a write that comes while its group is being removed is refused, and stops 
 test('no replica is begun on a disk without space for it', async (t) => {
   const dir = await scratchDirectory(t);
   await (await newNode(t, dir, SEGMENT_BYTES)).close();
-  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceForGroup: () => false });
+  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceFor: () => false });
   await assert.rejects(node.storage.createGroup(COMING), { code: 'DISK_NEARLY_FULL' });
   assert.deepEqual([await foldersIn(dir), node.failures], [['1'], []]);
 });

@@ -118,7 +118,7 @@ export async function openNode(
   dataDir: string,
   segmentBytes = 64 * 1024,
   disk?: Disk,
-  space: Pick<StorageOptions, 'isDiskOk' | 'hasSpaceForGroup'> = {},
+  space: Pick<StorageOptions, 'hasSpaceFor'> = {},
 ): Promise<OpenNode> {
   const directory = await openNodeDirectory({ dataDir, actor: actorId(1), hasPeers: false });
   const failures: unknown[] = [];

@@ -1,7 +1,7 @@
 import { basename, dirname, join } from 'node:path';
 import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
 import { follows, isSamePlace, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
-import { type Disk, isRemoved, removedPath, replaceFile, unlessDamaged } from '../disk/index.js';
+import { bytesToOpen, type Disk, isRemoved, removedPath, replaceFile, unlessDamaged } from '../disk/index.js';
 import {
   checkpointPath,
   headerPath,
@@ -74,7 +74,15 @@ export class SegmentRepairs {
       if (healing.source.isAlone || clock.nowMs() + LIMITS.repairRetryMs > deadlineMs) break;
       await new Promise<void>((resolve) => clock.after(LIMITS.repairRetryMs, resolve));
     }
+    if (healing.source !== undefined) this.requireSpace(damage.segment);
     throw beyondRepair(damage);
+  }
+
+  /** A write that finds no space would stop the node, and each start would meet the same damage. */
+  private requireSpace({ directory, bytes }: Segment): void {
+    // The copy stands in a write-ahead log first, and then in a table.
+    if (this.parts.settings.healing.hasSpaceFor(2 * bytesToOpen(bytes))) return;
+    throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is damaged, and the disk has no space to repair it`);
   }
 
   /** Waits for what is under way, and begins nothing more. */
@@ -124,9 +132,7 @@ export class SegmentRepairs {
     // Truncated and sealed anew, it ends with another record.
     const isObsolete = (): boolean => this.closed || !damaged.isSealed || damaged.isRetired || damaged.tail !== tail;
     await discardRebuilt(segmentsPath, disk);
-    // A write that finds no space would stop the node, and each start would meet the same damage.
-    if (!settings.healing.isDiskOk())
-      throw new FlotillaError('DISK_NEARLY_FULL', 'the disk has no space for a repair: free some');
+    this.requireSpace(damaged);
     await disk.makeDirectory(rebuildingPath(segmentsPath));
     const prepared = await prepareSegment(rebuildingPath(segmentsPath), header.sequence, settings);
     const rebuilt = await Segment.begin(prepared, header);

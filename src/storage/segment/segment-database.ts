@@ -24,8 +24,8 @@ export interface HealingObserver {
 export interface Healing {
   source: RecordSource | undefined;
   readonly observer: HealingObserver;
-  /** Whether the disk has space for a second copy of a segment. */
-  readonly isDiskOk: () => boolean;
+  /** Whether so many bytes fit on the disk. */
+  readonly hasSpaceFor: (bytes: number) => boolean;
 }
 
 export const UNOBSERVED: HealingObserver = {

@@ -179,11 +179,11 @@ test('a repair waits for disk space', async (t) => {
   await DAMAGES['a segment without record files']?.(database(dir, 2));
   const answers = [false, false];
   const source = sourceOf(chain.records);
-  const isDiskOk = (): boolean => {
+  const hasSpaceFor = (): boolean => {
     assert.ok(answers.length === 0 || source.asked.length === 0, 'it has begun without space');
     return answers.pop() ?? true;
   };
-  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { isDiskOk });
+  const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceFor });
   node.storage.heal(source);
   assert.deepEqual(checksums(await readAll(node.storage)), checksums(chain.records));
   assert.deepEqual([answers, node.failures], [[], []]);
