@@ -32,7 +32,7 @@ export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
  */
 export class ReplicaReconciler extends ReconcilingLoop {
   private readonly options: ReplicaReconcilerOptions;
-  /** They have ended, and are still stored. None may begin again: its log tells only what it held when it was opened. */
+  /** Ended, and still stored. None may begin again: its log tells only what it held when it was opened. */
   private readonly retiring = new Set<GroupId>();
 
   constructor(options: ReplicaReconcilerOptions) {

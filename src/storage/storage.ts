@@ -109,7 +109,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     this.onFailure = onFailure;
     this.notes = new ReplicaNotes(disk, directory.groupsPath);
     this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
-    this.healing = { source: undefined, observer, hasSpaceFor };
+    this.healing = { source: undefined, observer, disk: { hasSpaceFor } };
     const nameFilters = new ByteBudget(LIMITS.nameFilterBytes);
     this.settings = {
       disk,

@@ -81,7 +81,7 @@ export class SegmentRepairs {
   /** A write that finds no space would stop the node, and each start would meet the same damage. */
   private requireSpace({ directory, bytes }: Segment): void {
     // The copy stands in a write-ahead log first, and then in a table.
-    if (this.parts.settings.healing.hasSpaceFor(2 * bytesToOpen(bytes))) return;
+    if (this.parts.settings.healing.disk.hasSpaceFor(2 * bytesToOpen(bytes))) return;
     throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is damaged, and the disk has no space to repair it`);
   }
 

@@ -25,7 +25,7 @@ export interface Healing {
   source: RecordSource | undefined;
   readonly observer: HealingObserver;
   /** Whether so many bytes fit on the disk. */
-  readonly hasSpaceFor: (bytes: number) => boolean;
+  readonly disk: { readonly hasSpaceFor: (bytes: number) => boolean };
 }
 
 export const UNOBSERVED: HealingObserver = {

@@ -102,7 +102,7 @@ test('on a full disk a sealed segment is refused to its reader, and the open one
   const failures: unknown[] = [];
   const onFailure = (error: unknown): number => failures.push(error);
   const clock = new ManualClock();
-  const healing = { source: undefined, observer: UNOBSERVED, hasSpaceFor: () => true };
+  const healing = { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } };
   const settings = {
     disk: full,
     clock,

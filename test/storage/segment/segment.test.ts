@@ -26,7 +26,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
     openDatabases,
     nameFilters: new ByteBudget(1024),
     jointFilters: new ByteBudget(1024),
-    healing: { source: undefined, observer: UNOBSERVED, hasSpaceFor: () => true },
+    healing: { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } },
     onFailure,
   });
   const segment = await Segment.begin(prepared, {
