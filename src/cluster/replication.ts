@@ -185,7 +185,7 @@ export class Replication {
   }
 
   /**
-   * Whether the streams do without a node. One that leaves needs group 0 for as long as any stream needs it. One that
+   * Whether the streams do without a node. One that leaves stays in group 0 until no stream needs it. One that
    * was replaced never speaks again: its successor must not wait for a stream that has lost its majority with it.
    */
   private async isLetGo(seat: Seat, options: ReconcilingOptions): Promise<boolean> {

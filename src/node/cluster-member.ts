@@ -222,7 +222,7 @@ export class ClusterMember {
     throw this.elsewhere(entry);
   }
 
-  /** Sends a call to the other members that have a stream. */
+  /** The refusal by which a call is passed on to the other members that have a stream. */
   elsewhere(entry: CatalogueEntry): StreamElsewhere {
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
     const others = this.members.filter(({ actor }) => actor !== this.options.self.actor);
