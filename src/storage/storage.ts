@@ -205,17 +205,12 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return await this.adopt(created.group, { bootCounter });
   }
 
-  /** The folder of a new replica is in its place. A failure stops the node: its next start finds the folder. */
+  /** Notes and opens a new replica, once its folder is in its place. */
   private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
-    try {
-      await this.notes.add(id);
-      const store = await openGroup(this.pathOf(id), id, boots, this.settings);
-      this.stores.set(id, store);
-      return store;
-    } catch (error) {
-      this.fail(error);
-      throw error;
-    }
+    await this.notes.add(id);
+    const store = await openGroup(this.pathOf(id), id, boots, this.settings);
+    this.stores.set(id, store);
+    return store;
   }
 
   /**
