@@ -56,12 +56,13 @@ export class TwoSlotFile<Content> {
     const file = await disk.openFile(path);
     if (file === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
     try {
-      await file.sync();
-      const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
-      if (first !== undefined && (second === undefined || first.sequence >= second.sequence))
-        return new TwoSlotFile(file, 0, first, first.sequence === second?.sequence);
-      if (second !== undefined) return new TwoSlotFile(file, 1, second, false);
-      throw new FlotillaError('DATA_LOSS', `${path} is damaged: neither of its two slots is valid`);
+      const bytes = await file.read(2 * SLOT_SPACING_BYTES);
+      const [first, second] = decodeSlots<Content>(path, bytes);
+      const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
+      if (newest === undefined)
+        throw new FlotillaError('DATA_LOSS', `${path} is damaged: neither of its two slots is valid`);
+      await persistAgain(file, bytes);
+      return new TwoSlotFile(file, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
     } catch (error) {
       await file.close();
       throw error;
@@ -124,6 +125,15 @@ export class TwoSlotFile<Content> {
   private writeOther(): void {
     this.file.write(encodeSlot(this.sequence, this.content), this.durable === 0 ? SLOT_SPACING_BYTES : 0);
   }
+}
+
+/**
+ * An fsync alone would not do: after a failed one Linux takes the pages for clean, and no later one writes them
+ * (Rebello et al., "Can Applications Recover from fsync Failures?").
+ */
+async function persistAgain(file: DiskFile, bytes: Uint8Array): Promise<void> {
+  file.write(bytes, 0);
+  await file.sync();
 }
 
 /** What is in such a file, read without being able to write to it. */

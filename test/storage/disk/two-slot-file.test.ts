@@ -58,7 +58,7 @@ test('a torn write of the older slot leaves the one before', async (t) => {
   assert.equal(await contentOf(path), 'six');
 });
 
-test('no power cut takes back what a start has found', async () => {
+test('no power cut takes back what a start has found, even after a failed fsync', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const disk = new SimulatedDisk(new EventQueue(), seededRandom(seed));
     const start = (): void => disk.attach((_, run) => queueMicrotask(run));
@@ -67,6 +67,10 @@ test('no power cut takes back what a start has found', async () => {
     await disk.syncDirectory('/');
     const file = await TwoSlotFile.open<string>(disk, '/slots');
     file.note('one');
+    if (seed % 2 === 0) {
+      disk.troubles.syncFails = true;
+      await assert.rejects(file.sync(), /EIO/);
+    }
     disk.crash(false);
     start();
     const found = await TwoSlotFile.open<string>(disk, '/slots');
