@@ -178,7 +178,8 @@ export class SegmentDatabase implements Buffering {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
       const failure = new FlotillaError(code, `${this.path} can't be opened: ${messageOf(error)}`, { cause: error });
       this.settings.onFailure(failure);
-      throw failure;
+      // The node stops. A reader is to ask another one, and nothing of what it came for has an unknown outcome.
+      throw this.pinned ? failure : new FlotillaError('SHUTTING_DOWN', failure.message, { cause: failure });
     }
   }
 }

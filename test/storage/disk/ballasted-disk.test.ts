@@ -96,15 +96,14 @@ test('what is written where there was next to no space at the last look is given
   await database.close();
 });
 
-test('on a full disk a sealed segment is refused to its reader, and the open one ends the node', async (t) => {
-  const { disk } = await newDisk(t);
-  const full: Disk = { ...disk, openDatabase: () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'no space')) };
+/** What a segment needs, on a disk on which no database opens. */
+function failingToOpen(error: Error) {
   const failures: unknown[] = [];
-  const onFailure = (error: unknown): number => failures.push(error);
+  const onFailure = (failure: unknown): number => failures.push(failure);
   const clock = new ManualClock();
   const healing = { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } };
   const settings = {
-    disk: full,
+    disk: { ...nodeDisk, openDatabase: () => Promise.reject(error) } satisfies Disk,
     clock,
     machines: MACHINES,
     segmentBytes: MiB,
@@ -114,6 +113,18 @@ test('on a full disk a sealed segment is refused to its reader, and the open one
     healing,
     onFailure,
   };
+  return { settings, failures };
+}
+
+test('a sealed segment that fails to open stops the node, and sends its reader to another one', async () => {
+  const { settings, failures } = failingToOpen(new Error('EIO: fsync'));
+  const read = new SegmentDatabase('sealed', settings, false).use(async () => undefined);
+  await assert.rejects(read, { code: 'SHUTTING_DOWN' });
+  assert.match(String(failures), /sealed can't be opened: EIO/);
+});
+
+test('on a full disk a sealed segment is refused to its reader, and the open one ends the node', async () => {
+  const { settings, failures } = failingToOpen(new FlotillaError('DISK_NEARLY_FULL', 'no space'));
   const refused = { code: 'DISK_NEARLY_FULL' };
   const sealed = new SegmentDatabase('sealed', settings, false);
   await assert.rejects(
