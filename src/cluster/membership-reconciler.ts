@@ -7,6 +7,9 @@ import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
+/** The fewest voters that outlive the loss of one. */
+const FAULT_TOLERANT_VOTERS = 3;
+
 export interface MembershipReconcilerOptions {
   readonly group: Pick<StreamGroup, 'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged'>;
   readonly cluster: {
@@ -140,9 +143,25 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (voters.every((actor) => actor === seat.actor)) return false;
     // One whose place another node has taken will never speak again.
     const isThere = cluster.state.members.some((member) => sameSeat(member, seat));
-    if (isThere && this.places.some(({ actor }) => !voters.includes(actor))) return false;
+    if (isThere && this.successorsOf(seat).some(({ actor }) => !voters.includes(actor))) return false;
     // This node itself goes by another leader: it might never hear that a group which it has left has committed that.
     return group.id !== CLUSTER_GROUP || seat.actor !== group.self;
+  }
+
+  /**
+   * The members that have to vote before a node goes. A group that is on every member waits only where it would not
+   * outlive the loss of a node in between, and only for members that can catch up.
+   */
+  private successorsOf(leaving: Seat): readonly Seat[] {
+    const { group, cluster, isLinked } = this.options;
+    const { places } = this;
+    if (places.length > 0) return places;
+    const { voters } = group.membership;
+    const isUp = (seat: Seat): boolean => seat.actor === group.self || isLinked(seat);
+    if (voters.length > FAULT_TOLERANT_VOTERS || !voters.includes(leaving.actor) || !isUp(leaving)) return [];
+    return cluster.state.members.filter(
+      (member) => member.isLeaving !== true && isUp(member) && !group.members.hasFullDisk(member.actor),
+    );
   }
 }
 

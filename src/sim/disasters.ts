@@ -177,11 +177,11 @@ export class Disasters {
   }
 
   private canSpare({ actor }: SimulatedHost): boolean {
-    const { state, streamGroup, clusterGroup, hosts } = this.cluster;
-    const spares = (half: readonly ActorId[]): boolean => half.length >= 3 || !half.includes(actor);
-    // Whoever is to leave is in no configuration soon.
-    if (!spares(state.members.filter(({ isLeaving }) => isLeaving !== true).map((member) => member.actor)))
-      return false;
+    const { streamGroup, clusterGroup, hosts } = this.cluster;
+    // Those that leave go one by one and in any order, so the damaged node may be the last of them.
+    const others = this.options.operators.staying.filter((each) => each !== actor);
+    const spares = (half: readonly ActorId[]): boolean =>
+      half.length === 0 || half.filter((each) => others.includes(each)).length >= 2;
     return [streamGroup, clusterGroup].every((observed) => {
       const committed = lastConfigurationIn(observed.history.records);
       return [...hosts.keys()].every((each) => {

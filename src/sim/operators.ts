@@ -16,6 +16,8 @@ export interface OperatorsOptions {
 export class Operators {
   private readonly cluster: Cluster;
   private readonly options: OperatorsOptions;
+  /** Nodes that an operator has asked to take out: the command may take effect at any time. */
+  private readonly dismissed = new Set<ActorId>();
   private signed = 0;
 
   constructor(cluster: Cluster, options: OperatorsOptions) {
@@ -30,6 +32,12 @@ export class Operators {
   /** The host that is not what it was and has to be replaced, if there is one. */
   get broken(): SimulatedHost | undefined {
     return [...this.cluster.hosts.values()].find(({ condition }) => condition !== 'whole');
+  }
+
+  /** The members that have a host, and that nobody has asked to take out. */
+  get staying(): ActorId[] {
+    const { state, hosts } = this.cluster;
+    return state.members.map(({ actor }) => actor).filter((actor) => hosts.has(actor) && !this.dismissed.has(actor));
   }
 
   /** Of the stream, or of the group of the cluster. */
@@ -87,7 +95,9 @@ export class Operators {
       cluster.addHost();
     }
     const spare = [...cluster.hosts.values()].find((host) => !this.isMember(host));
-    if (spare !== undefined && cluster.state.members.length < this.options.membersLeast) this.takeIn(spare);
+    const { members } = cluster.state;
+    const isDeserted = members.every(({ actor, isLeaving }) => isLeaving === true || !cluster.hosts.has(actor));
+    if (spare !== undefined && (isDeserted || members.length < this.options.membersLeast)) this.takeIn(spare);
   }
 
   private isMember({ speaker }: SimulatedHost): boolean {
@@ -110,7 +120,10 @@ export class Operators {
   }
 
   private remove(actor: ActorId): void {
-    this.change((changes) => changes.remove(memberOf(actor)));
+    this.change((changes) => {
+      this.dismissed.add(actor);
+      return changes.remove(memberOf(actor));
+    });
   }
 
   /** By a command to group 0, whose leader then brings all groups in line. */

@@ -241,6 +241,23 @@ test('the last voter stays until the node that was taken in has caught up', asyn
   for (const found of configurations(cluster, 4)) assert.deepEqual(found, votersOnly(member));
 });
 
+test('one of three voters stays until the node that was taken in for it votes', async () => {
+  const cluster = await founded([4]);
+  const leader = await led(cluster);
+  const [leaving = 0] = [1, 2, 3].filter((actor) => actor !== leader);
+  cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM && letter.to === 4;
+  cluster.start(4);
+  const member = memberOf(actorId(4));
+  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  await cluster.advance(1000);
+  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
+  await cluster.advance(2000);
+  assert.deepEqual(groupOn(cluster, leader, STREAM).membership.voters, [1, 2, 3]);
+  cluster.loses = () => false;
+  await cluster.advanceUntil('it is removed', 6000, () => removed.state !== 'pending');
+  assert.equal(removed.state, 'resolved', removed.code);
+});
+
 test('where members are is put into the state by the leader', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
