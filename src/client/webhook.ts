@@ -92,7 +92,7 @@ export class Webhook {
     const settings = settingsOf(options);
     const { secret = '', start } = options;
     checkText(secret, 'secret');
-    const request = { ...this.named(), settings, start: startOf(start), secret };
+    const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
     const answer = await askInTurn(this.context, WEBHOOK, 'createWebhook', request, { signal: signalOf(call) });
     return { ...infoOf(answer), secret: answer.secret };
   }

@@ -70,5 +70,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
     }
     case 'caught-up':
       return { $case: 'caughtUp', value: {} };
+    case 'checkpoint':
+      return { $case: 'checkpointId', value: formatEventId(part.id) };
   }
 }

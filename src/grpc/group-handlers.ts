@@ -93,7 +93,7 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
     case undefined:
       return 'beginning';
     case 'afterId':
-      return { after: parseEventId(start.value, 'start.after_id') };
+      return { after: parseEventId(start.value, 'start.after_id'), incarnation: message?.incarnation };
     case 'sinceMs':
       return { sinceMs: start.value };
     case 'end':
@@ -137,5 +137,5 @@ function requestFromProto(
 function answerToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
   if (answer.kind === 'settled') return settledToProto(answer);
   if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
-  return { response: { $case: 'joined', value: groupToProto(answer.group) } };
+  return { response: { $case: 'joined', value: groupToProto(answer.group) }, incarnation: answer.incarnation };
 }

@@ -69,7 +69,10 @@ export class Doors {
       askNode: askNodeOver(security?.channel),
       newAllowance: (amount) => new Allowance(amount),
       tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
-      relay: { open: (to, call, options) => node.requireMember().links.relay(to, call, options) },
+      relay: {
+        addressOf: (actor) => node.addressOf(actor),
+        open: (to, call, options) => node.requireMember().links.relay(to, call, options),
+      },
       observer: observerOf(auditLog, status),
     });
     const protection = security && {

@@ -64,12 +64,29 @@ export class RpcClient<Service extends RpcService> {
     request: RequestOf<Service, Name>,
     options: CallOptions = {},
   ): Promise<ResponseOf<Service, Name>> {
-    const { path, requestSerialize, responseDeserialize } = this.method(name);
+    return await this.call(this.method(name), request, options);
+  }
+
+  /** Calls another service of the same server, over this connection. */
+  async unaryOf<Other extends RpcService, Name extends MethodNames<Other, false, false>>(
+    service: Other,
+    name: Name,
+    request: RequestOf<Other, Name>,
+    options: CallOptions = {},
+  ): Promise<ResponseOf<Other, Name>> {
+    return await this.call(this.method(name, toServiceDefinition(service)), request, options);
+  }
+
+  private async call<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: ServiceDefinition[string],
+    request: Request,
+    options: CallOptions,
+  ): Promise<Response> {
     const { address, client } = this;
     this.calls++;
     let foreign: FlotillaError | undefined;
     return await new Promise((resolve, reject) => {
-      const surface = client.makeUnaryRequest<typeof request, ResponseOf<Service, Name>>(
+      const surface = client.makeUnaryRequest<Request, Response>(
         path,
         requestSerialize,
         responseDeserialize,
@@ -160,9 +177,9 @@ export class RpcClient<Service extends RpcService> {
       setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionFarewellMs).unref();
   }
 
-  private method(name: string): ServiceDefinition[string] {
+  private method(name: string, methods = this.methods): ServiceDefinition[string] {
     this.assertOpen();
-    return present(this.methods[name], name);
+    return present(methods[name], name);
   }
 
   private metadata({ metadata }: CallOptions): Metadata {

@@ -12,6 +12,7 @@ import type { FilterTerms } from '../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from './read-position.js';
 import { checkedTime } from './read-request.js';
 import { storedFilter } from './stored-filter.js';
+import { requireIncarnation } from './streams.js';
 
 /** Settings as a caller gives them; what is absent has its default. */
 export type NewGroupSettings = {
@@ -22,8 +23,8 @@ export type NewGroupSettings = {
 export type GroupStart =
   | 'beginning'
   | 'end'
-  /** Behind this event, which is one of the stream. */
-  | { readonly after: EventId }
+  /** Behind this event, which is one of the stream; refused where that has another `incarnation`. */
+  | { readonly after: EventId; readonly incarnation?: string | undefined }
   /** With the first event that was appended at this log time or later, UTC milliseconds. */
   | { readonly sinceMs: number };
 
@@ -65,6 +66,7 @@ export async function positionOf(stream: Stream, start: GroupStart): Promise<num
   if (start === 'beginning') return afterCounter;
   if (start === 'end') return stream.state.nextCounter - 1;
   if ('after' in start) {
+    requireIncarnation(stream, start.incarnation ?? '', 'start.incarnation');
     const bound = { id: start.after, included: false, field: 'start.after_id' };
     return (await startPosition(stream, bound)).afterCounter;
   }

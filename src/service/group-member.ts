@@ -12,7 +12,7 @@ import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } fro
 import { errorFromPlain, type PlainError, plainError } from './passed-on-sessions.js';
 import { countEvents } from './rate-limits.js';
 import { type PassedOn, withoutDoubt } from './relayed-calls.js';
-import { findStream, pointingAtLeader, type Streams, withLeader } from './streams.js';
+import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from './streams.js';
 
 /** A member of a group, as it asks and hears. */
 export interface MemberStream {
@@ -124,19 +124,22 @@ export class MemberSession {
     if (this.joined !== undefined) throw invalidArgument('join: this member has joined');
     const { streams, caller, calls } = this.options;
     const scope = namespacesFor(caller, 'consume', request.stream);
-    const here = async (): Promise<void> => {
+    const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
       await pointingAtLeader(streams, stream, async () => {
         if (stream.group.role === 'leader') await this.joinHere(stream, request, scope);
         else this.joinElsewhere(leaderElsewhere(stream, caller), request, stream);
       });
     };
-    await calls.elsewhere.run(caller, here, (leader) =>
-      pointingAtLeader(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request)),
-    );
+    // Not within `run`, which would take this node's refusal for one of the leader, and try again.
+    const leader = await calls.elsewhere.run(caller, here, async (to) => to);
+    if (leader !== undefined)
+      await pointingAtLeader(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
   }
 
-  private async joinHere(stream: Stream, { stream: name, group }: JoinRequest, scope?: Scope): Promise<void> {
+  private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
+    const { stream: name, group, incarnation = '' } = request;
+    requireIncarnation(stream, incarnation, 'join.incarnation');
     const seat = await stream.consumers.join(group, {
       address: this.options.call.address,
       deliver: (deliveries) => {
@@ -172,7 +175,7 @@ export class MemberSession {
       },
       leave: () => seat.leave(),
     };
-    await this.send({ kind: 'joined', group: infoOf(stream, group) });
+    await this.send({ kind: 'joined', group: infoOf(stream, group), incarnation: stream.group.incarnation });
   }
 
   private async settleHere(

@@ -14,6 +14,8 @@ export interface JoinRequest {
   readonly group: string;
   /** Elsewhere than on the leader of the stream the member is refused, and told where that is. */
   readonly leaderOnly?: boolean;
+  /** Refused where the stream has another. */
+  readonly incarnation?: string | undefined;
 }
 
 /** What a member of a group asks for. */
@@ -25,6 +27,6 @@ export interface MemberRequest {
 }
 
 export type MemberAnswer =
-  | { readonly kind: 'joined'; readonly group: GroupInfo }
+  | { readonly kind: 'joined'; readonly group: GroupInfo; readonly incarnation: string }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
   | { readonly kind: 'settled'; readonly requestId: string; readonly outcome: Receipt | FlotillaError | undefined };

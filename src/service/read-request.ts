@@ -45,6 +45,8 @@ export interface ReadRequest {
   readonly consistency?: Consistency;
   /** In a tail that has caught up: also what is not stored. */
   readonly nonDurable?: boolean;
+  /** In a tail that has caught up: see the part `checkpoint`. */
+  readonly checkpoints?: boolean;
   /** Batches that are wanted whole come as they are stored. */
   readonly packed?: boolean;
 }
@@ -54,6 +56,7 @@ export interface ReadPlan
   extends Required<
     Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
   > {
+  readonly checkpoints: boolean;
   readonly filter: Filter;
   /** Equal only for filters that select the same. */
   readonly filterKey: string;
@@ -89,6 +92,7 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
     fromNow,
     consistency: request.consistency ?? 'default',
     nonDurable: request.nonDurable ?? false,
+    checkpoints: request.checkpoints ?? false,
     packed,
   };
 }
@@ -148,6 +152,8 @@ export type ReadPart =
   /** Events of many batches, see `GatheredEvents`; only where a reader takes batches as they are stored. */
   | { readonly kind: 'gathered'; readonly gathered: readonly Uint8Array[] }
   | { readonly kind: 'caught-up' }
+  /** All that is selected up to this event has been sent, and a read may go on behind it; where it is asked for. */
+  | { readonly kind: 'checkpoint'; readonly id: EventId }
   /** In a tail that has caught up; only where it is asked for. */
   | ({ readonly kind: 'non-durable' } & Heard);
 

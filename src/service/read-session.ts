@@ -1,5 +1,6 @@
-import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
+import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { Event, EventId } from '../event/index.js';
+import { hasRetention } from '../machine/stream/index.js';
 import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../stream/index.js';
 import type { GatheredEvents, LogRecord } from '../wire/index.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
@@ -20,6 +21,8 @@ export class ReadSession {
   private readonly matching: GlobReads;
   /** The record of the first event that was not sent. */
   private at = logIndex(0);
+  /** The counter of the last checkpoint that was sent. */
+  private checkpoint = 0;
   /** Bytes of batches since the last look at the time. */
   private worked = 0;
 
@@ -190,6 +193,7 @@ export class ReadSession {
     const { plan, stream, reader } = this;
     let next = first;
     while (!this.chunks.isDone) {
+      if (plan.checkpoints && hasRetention(stream.state.settings)) await this.sendCheckpoint(range, next);
       const stored =
         plan.consistency === 'local'
           ? stream.group.waitCommitted(next, reader.signal)
@@ -199,6 +203,25 @@ export class ReadSession {
       const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
       if (!this.chunks.isDone) next = advanced(next, behind, 'a tail');
     }
+  }
+
+  /**
+   * A tail that selects few events could not go on elsewhere once retention has removed the last of them. So it hears
+   * how far it has come, whenever what it knows lies in the older half of what is kept.
+   */
+  private async sendCheckpoint(range: ReadRange, next: LogIndex): Promise<void> {
+    const { stream } = this;
+    const { group } = stream;
+    const known = Math.max(this.restOf(range).afterCounter, this.checkpoint);
+    const passed = counter(stream.state.nextCounter - 1);
+    if (passed <= known || group.state.appliedIndex >= next) return;
+    // The last record may be one of retention, and no further one may come.
+    await group.state.reached(logIndex(next - 1));
+    if (known >= (stream.first.firstCounter - 1 + passed) / 2) return;
+    this.checkpoint = passed;
+    // Any actor will do for the last event that was removed.
+    const id = (await locate(stream, passed))?.id ?? { counter: passed, actor: group.self };
+    await this.sink.send({ kind: 'checkpoint', id });
   }
 
   /** What is not stored goes out until there is something that is. */
@@ -267,8 +290,8 @@ function* eventsOfPacks(range: ReadRange, packs: readonly GatheredEvents[]): Gen
   };
   for (const pack of packs) push(pack.events());
   for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
-    const { counter } = head.event.id;
-    yield counter > range.afterCounter && counter < range.beforeCounter ? head.event : undefined;
+    const { id } = head.event;
+    yield id.counter > range.afterCounter && id.counter < range.beforeCounter ? head.event : undefined;
     push(head.rest);
   }
 }

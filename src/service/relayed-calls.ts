@@ -4,6 +4,8 @@ import { permissionToProto } from '../wire/index.js';
 
 /** The way to other nodes. */
 export interface Relay {
+  /** HOST:PORT of a member. */
+  addressOf(actor: ActorId): string | undefined;
   /** Throws NO_LEADER where there is no way to that node. */
   open(to: ActorId, call: RelayedCall, options: RelayOptions): Pick<OutboundRelay, 'receive' | 'send' | 'cancel'>;
 }
@@ -77,7 +79,9 @@ export class RelayedCalls {
     const { isLasting } = options;
     const kind = isLasting ? 'lasting' : 'calls';
     if (this.passedOn[kind] >= LIMITS.relayedCalls)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'this node passes on as many calls as it may: use the leader');
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'this node passes on as many calls as it may: use the leader', {
+        leader: this.relay.addressOf(to),
+      });
     const { principal, permissions } = caller;
     const relay = this.relay.open(to, { ...call, principal, permissions: permissions.map(permissionToProto) }, options);
     this.passedOn[kind]++;

@@ -99,6 +99,11 @@ export async function pointingAtLeader<Result>(
 /** A position of another incarnation is one of another history. The empty one is not asked for. */
 export function requireIncarnation(stream: Stream, incarnation: string, field = 'incarnation'): void {
   if (incarnation === '' || incarnation === stream.group.incarnation) return;
+  if (!stream.group.isInTouch)
+    throw new FlotillaError(
+      'NO_LEADER',
+      `${field}: this node has another one, and hears no leader: it may have missed that the stream was created anew`,
+    );
   throw new FlotillaError(
     'POSITION_MISMATCH',
     `${field}: the stream's is ${stream.group.incarnation}, not ${incarnation}: it was created anew or restored`,

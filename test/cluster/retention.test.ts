@@ -75,6 +75,25 @@ test(
   }),
 );
 
+test(
+  'a tail goes on after a restart although retention has removed the last event that it selected',
+  withCluster({ nodes: 1, args: ['--max-events', '10'] }, async (cluster) => {
+    await cluster.start();
+    const [client, node] = [cluster.client(), cluster.node(1)];
+    await client.produce({ namespace: '/rare', data: 'first' });
+    const tail = client.tail({ glob: '/rare' });
+    assert.equal((await tail.next()).value?.text(), 'first');
+    const next = tail.next();
+    for (let count = 0; count < 30; count++) await client.produce(EVENT);
+    await until('it is removed', async () => (await show(cluster, node)).events === 10);
+    await node.kill('SIGTERM');
+    node.start();
+    await client.produce({ namespace: '/rare', data: 'second' });
+    assert.equal((await next).value?.text(), 'second');
+    await tail.return();
+  }),
+);
+
 /** As this very node knows it. */
 async function show(cluster: Cluster, node: ClusterNode): Promise<StreamInfo> {
   const client = cluster.client({ hosts: node.address });

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
+import { RpcClient } from '../../src/rpc/index.js';
+import { proto } from '../../src/wire/index.js';
 import { withCluster, withReadyCluster } from '../support/cluster.js';
 import { until } from '../support/until.js';
 
@@ -90,11 +92,11 @@ test(
 );
 
 test(
-  'a stream that was made anew refuses the ids that a client has of the one before it',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  'a stream that was made anew refuses the ids and the members that are of the one before it',
+  withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const [owner, reader, writer] = [1, 2, 3].map(() => cluster.client({ stream: 'twice' }));
     assert.ok(owner !== undefined && reader !== undefined && writer !== undefined);
-    await owner.createStream('twice');
+    const { incarnation } = await owner.createStream('twice');
     const { id } = await writer.produce({ namespace: '/a', data: 'first' });
     for (const client of [owner, reader]) assert.deepEqual(await textsIn(client), ['first']);
     await owner.deleteStream('twice');
@@ -107,11 +109,22 @@ test(
       const calls = [
         () => client.get(id),
         () => client.trace(id),
+        () => client.group('late', { start: { after: id } }).create(),
         () => client.read({ startAfter: id }).next(),
         () => client.append([{ namespace: '/a' }], { expectLast: { namespace: '/a', id } }),
       ];
       for (const call of calls) await assert.rejects(call, { code: 'POSITION_MISMATCH', message: /created anew/ });
     }
+    await owner.group('billing').create();
+    const groups = new RpcClient(proto.GroupServiceDefinition, cluster.node(1).address);
+    const member = groups.duplex('consume');
+    context.after(() => groups.close());
+    const value = { stream: 'twice', group: 'billing', leaderOnly: false, packed: false, incarnation };
+    void member.send({ request: { $case: 'join', value }, credit: 1 });
+    await assert.rejects(
+      member.receive(() => assert.fail('it has joined')),
+      { code: 'POSITION_MISMATCH' },
+    );
   }),
 );
 

@@ -48,7 +48,10 @@ class Nodes {
       leaderAddress: () => undefined,
       memberAddresses: () => [],
     };
-    const calls = callsOver({ open: (to, call, options) => this.open(actorId(actor), to, call, options) }, streams);
+    const calls = callsOver(
+      { addressOf: () => undefined, open: (to, call, options) => this.open(actorId(actor), to, call, options) },
+      streams,
+    );
     const here = async (request: typeof ORDERS): Promise<ActorId> =>
       (await findStream(streams, request.stream)).group.self;
     const count = async function* (this: Nodes, request: typeof ORDERS, signal: AbortSignal) {

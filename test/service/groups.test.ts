@@ -217,7 +217,10 @@ test('a member at a follower is told to join again when that replica goes', asyn
   const stream = cluster.stream(2);
   const streams = { find: () => stream, seek: async () => stream, leaderAddress: () => '', memberAddresses: () => [] };
   const never = (): Promise<void> => new Promise(() => undefined);
-  const calls = callsOver({ open: () => ({ send: never, receive: never, cancel: () => undefined }) }, streams);
+  const calls = callsOver(
+    { addressOf: () => undefined, open: () => ({ send: never, receive: never, cancel: () => undefined }) },
+    streams,
+  );
   const metrics = createMetrics();
   metrics.close();
   const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });

@@ -55,7 +55,7 @@ class Nodes {
       leaderAddress: () => `node${cluster.stream(from).group.leader}:3000`,
       memberAddresses: () => [],
     };
-    const calls = callsOver({ open: (to, call) => this.open(from, to, call) }, streams);
+    const calls = callsOver({ addressOf: () => undefined, open: (to, call) => this.open(from, to, call) }, streams);
     return {
       calls,
       open: calls.leader.define({

@@ -4,5 +4,5 @@ import type { Streams } from '../../src/service/index.js';
 
 /** Where there is no other node. */
 export function callsAlone(streams: Streams): Calls {
-  return callsOver({ open: () => assert.fail('nothing is passed on') }, streams);
+  return callsOver({ addressOf: () => undefined, open: () => assert.fail('nothing is passed on') }, streams);
 }

@@ -10,12 +10,14 @@ export const DEFAULT_PORT = 3000;
  */
 export class Hosts {
   private readonly addresses: string[];
+  private readonly givenCount: number;
   private current = 0;
 
   constructor(hosts: string | readonly string[]) {
     const list = typeof hosts === 'string' ? hosts.split(',') : hosts;
     checkTexts(list, 'hosts');
     this.addresses = [...new Set(list.map((host) => parseHost(host)))];
+    this.givenCount = this.addresses.length;
     if (this.addresses.length === 0) throw invalidArgument('hosts: no host is given; name one as HOST[:PORT]');
     if (this.addresses.length > LIMITS.clientHosts) {
       throw invalidArgument(`hosts: ${this.addresses.length} hosts are more than ${LIMITS.clientHosts}`);
@@ -30,11 +32,20 @@ export class Hosts {
     return this.addresses;
   }
 
-  /** Adds a member that a node told of. What can't be an address, or is one too many, is left out. */
+  /**
+   * Adds a member that a node told of; what can't be an address is left out. Where there are too many, the one that was
+   * learned first makes room, unless it is in use.
+   */
   learn(address: string): void {
-    if (this.addresses.includes(address) || this.addresses.length >= LIMITS.clientHosts) return;
-    if (address === '' || address.endsWith(':0')) return;
-    this.addresses.push(address);
+    const { addresses, preferred } = this;
+    if (addresses.includes(address) || address === '' || address.endsWith(':0')) return;
+    if (addresses.length >= LIMITS.clientHosts) {
+      const oldest = addresses.findIndex((each, position) => position >= this.givenCount && each !== preferred);
+      if (oldest === -1) return;
+      addresses.splice(oldest, 1);
+      this.current = addresses.indexOf(preferred);
+    }
+    addresses.push(address);
   }
 
   /** Makes `address` the one to try first; learns it where it is new. */

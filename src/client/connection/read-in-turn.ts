@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, RpcClient, type RpcService } from '../../rpc/index.js';
 import { Attempts, type ClientContext, type Leniency } from './attempts.js';
+import { keepLearning } from './learned-members.js';
 import { linkSignals } from './signals.js';
 
 /** A read may have nothing to tell for long: that its node is paused, or not connected any more, shows only so. */
@@ -63,6 +64,7 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
       attempts.throwIfStopped();
       const client = new RpcClient(read.service, attempts.address, { ...KEEPALIVE, cluster: context.cluster });
       const call = client.serverStream(read.method, read.request(), { signal });
+      const learning = keepLearning(context, client);
       let isLetIn = false;
       let failure: FlotillaError;
       let overdue: NodeJS.Timeout | undefined;
@@ -95,6 +97,7 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
         failure = toFlotillaError(error);
       } finally {
         clearTimeout(overdue);
+        clearInterval(learning);
         call.cancel();
         client.close();
       }

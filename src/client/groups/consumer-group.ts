@@ -47,8 +47,9 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /** Makes the group where it is not there. Rejects with ALREADY_EXISTS where it has other settings. */
   async create(options: CallOptions = {}): Promise<GroupInfo> {
-    const { stream } = this.context;
-    const request = { stream, name: this.name, settings: settingsOf(this.options), start: startOf(this.options.start) };
+    const { stream, incarnation } = this.context;
+    const start = startOf(this.options.start, incarnation.first);
+    const request = { stream, name: this.name, settings: settingsOf(this.options), start };
     return infoOf(await askInTurn(this.context, GROUP, 'createGroup', request, repeatable(options)));
   }
 
@@ -67,7 +68,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /** Sets the group back, or on; members go on from there. */
   async reset(start: GroupStart, options: CallOptions = {}): Promise<GroupInfo> {
-    const request = { stream: this.context.stream, name: this.name, start: startOf(start) };
+    const { stream, incarnation } = this.context;
+    const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
     return infoOf(await askInTurn(this.context, GROUP, 'resetGroup', request, repeatable(options)));
   }
 
@@ -101,8 +103,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * answered for by itself stays as it said.
    *
    * Resolves once `signal` has ended it, and the handler is done; else it goes on through every change of the leader.
-   * Rejects where the group is deleted, or has other settings, when the client is closed, and with what `onFailure`
-   * throws.
+   * Rejects where the group or its stream is deleted, also where that is made anew, where the group has other
+   * settings, when the client is closed, and with what `onFailure` throws.
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: it must be a function');
@@ -142,9 +144,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   /** A member at one leader after another, until `signal` ends it. */
   private async follow(handling: Handling<Out, In>, concurrency: number, signal: AbortSignal): Promise<void> {
     const attempts = new Attempts(this.context, { isRead: true, signal });
-    /** The node that did not answer last, and whether it is the leader, whose events have to come by way of another. */
-    let silent = '';
+    /** The nodes that have not answered. Where the leader is one of them, its events come by way of another. */
+    const silent = new Set<string>();
     let isPassedOn = false;
+    let incarnation = '';
     while (!signal.aborted) {
       const membership = new Membership(this.context, attempts.address);
       const end = (): Promise<void> => handling.idle().then(() => membership.leave());
@@ -155,9 +158,12 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
             group: this.name,
             leaderOnly: this.context.followLeader && !isPassedOn,
             credit: concurrency,
+            incarnation,
           },
           attempts.overdueMs(),
-          () => {
+          (joined) => {
+            incarnation = joined;
+            silent.clear();
             attempts.contact();
             attempts.progress();
           },
@@ -169,10 +175,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
         const failure = toFlotillaError(error);
         const { leader, code } = failure;
         const asked = attempts.address;
-        if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent = asked;
+        if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
         attempts.address = leader ?? asked;
         await attempts.failed(failure, { isEndless: true });
-        isPassedOn = leader === silent;
+        isPassedOn = leader !== undefined && silent.has(leader);
         if (leader !== undefined) attempts.address = isPassedOn ? asked : leader;
       } finally {
         signal.removeEventListener('abort', end);

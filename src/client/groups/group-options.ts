@@ -55,12 +55,13 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
   };
 }
 
-export function startOf(start: GroupStart = 'beginning'): proto.GroupStart {
-  if (start === 'beginning') return { start: undefined };
+/** `incarnation`: of the stream that an id is from, where that is known. */
+export function startOf(start: GroupStart | undefined, incarnation: string): proto.GroupStart {
+  if (start === undefined || start === 'beginning') return { start: undefined };
   if (start === 'end') return { start: { $case: 'end', value: true } };
   checkOptions(start, {}, 'start');
   if ('after' in start)
-    return { start: { $case: 'afterId', value: formatEventId(parseEventId(start.after, 'start.after')) } };
+    return { start: { $case: 'afterId', value: formatEventId(parseEventId(start.after, 'start.after')) }, incarnation };
   const sinceMs = timeOf(start.since, 'start.since');
   if (sinceMs === undefined) throw invalidArgument('start: write beginning, end, { after: ID } or { since: TIME }');
   return { start: { $case: 'sinceMs', value: sinceMs } };

@@ -4,6 +4,7 @@ import { parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
 import { type ClientContext, KEEPALIVE } from '../connection/attempts.js';
+import { keepLearning } from '../connection/learned-members.js';
 import { connected } from '../connection/read-in-turn.js';
 import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
@@ -37,18 +38,21 @@ export class Membership implements Answers {
 
   /** Joins, and hands out what comes until the connection ends. Rejects with why. */
   async follow(
-    { credit, ...join }: { readonly group: string; readonly leaderOnly: boolean; readonly credit: number },
+    { credit, ...join }: Omit<proto.JoinGroup, 'stream' | 'packed'> & { readonly credit: number },
     timeoutMs: number,
-    onJoined: () => void,
+    onJoined: (incarnation: string) => void,
     onDelivery: (delivered: Delivered) => void,
   ): Promise<void> {
+    const learning = keepLearning(this.context, this.client);
     try {
       await connected(this.client, this.call, timeoutMs);
       const value = { stream: this.context.stream, packed: true, ...join };
       void this.call.send({ request: { $case: 'join', value }, credit });
-      await this.call.receive(({ response }) => {
-        if (response?.$case === 'joined') onJoined();
-        else if (response?.$case === 'settled') this.settled(response.value);
+      await this.call.receive(({ response, incarnation = '' }) => {
+        if (response?.$case === 'joined') {
+          this.context.incarnation.meet(incarnation);
+          onJoined(incarnation);
+        } else if (response?.$case === 'settled') this.settled(response.value);
         else for (const delivered of deliveredBy(response)) onDelivery(delivered);
       });
       throw new FlotillaError('UNREACHABLE', `${this.client.address} ended the membership`);
@@ -56,6 +60,8 @@ export class Membership implements Answers {
       const reason = toFlotillaError(error);
       this.close(reason);
       throw reason;
+    } finally {
+      clearInterval(learning);
     }
   }
 

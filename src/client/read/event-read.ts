@@ -104,7 +104,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   private readonly pin: ClientContext['incarnation'];
   /** The first request. */
   private readonly asked: proto.ReadRequest;
-  /** Counter of the last event that was handed out; before that, of the one to begin after. */
+  /** Counter of the last event that was handed out or passed over; before that, of the one to begin after. */
   private lastCounter: number | undefined;
   /** Its id; empty before it. */
   private lastId = '';
@@ -168,6 +168,10 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
       case 'caughtUp':
         if (this.lacksLast) this.lastId = this.endId;
         callBack(() => this.options.onCaughtUp?.());
+        return undefined;
+      case 'checkpointId':
+        this.lastCounter = parseEventId(content.value, 'checkpoint_id').counter;
+        this.lastId = content.value;
         return undefined;
       case 'nonDurable': {
         const { events, dropped } = content.value;
@@ -307,6 +311,7 @@ function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
     fromNow: options.fromNow === true,
     nonDurable: options.nonDurable === true,
     consistency: consistency === undefined ? proto.Consistency.UNSPECIFIED : CONSISTENCIES[consistency],
+    checkpoints: options.tail === true,
     packed: true,
     incarnation: '',
   };

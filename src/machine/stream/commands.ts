@@ -31,6 +31,11 @@ export interface StreamSettings {
   readonly maxAgeMs?: number;
 }
 
+/** Whether events are removed some time. */
+export function hasRetention({ maxEvents, maxBytes, maxAgeMs }: StreamSettings = {}): boolean {
+  return maxEvents !== undefined || maxBytes !== undefined || maxAgeMs !== undefined;
+}
+
 /** What of the settings changes: what is absent stays as it is, and {@link NO_BOUND} takes the bound away. */
 export type SettingsChanges = StreamSettings;
 

@@ -62,4 +62,5 @@ test('members are learned once and up to a bound', () => {
   assert.equal(hosts.preferred, 'c:3');
   for (let port = 1; port < 200; port++) hosts.learn(`d:${port}`);
   assert.equal(hosts.all.length, LIMITS.clientHosts);
+  assert.deepEqual([hosts.all[0], hosts.preferred, hosts.all.at(-1)], ['a:3000', 'c:3', 'd:199']);
 });

@@ -99,6 +99,7 @@ export interface ReadRequest {
   filter: Filter | undefined;
   channel: string;
   nonDurable: boolean;
+  checkpoints: boolean;
 }
 
 export interface Filter {
@@ -127,6 +128,7 @@ export interface ReadResponse {
     | { $case: "caughtUp"; value: CaughtUp }
     | { $case: "gathered"; value: GatheredList }
     | { $case: "nonDurable"; value: NonDurableList }
+    | { $case: "checkpointId"; value: string }
     | undefined;
 }
 
@@ -903,6 +905,7 @@ function createBaseReadRequest(): ReadRequest {
     filter: undefined,
     channel: "",
     nonDurable: false,
+    checkpoints: false,
   };
 }
 
@@ -964,6 +967,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.nonDurable !== false) {
       writer.uint32(152).bool(message.nonDurable);
+    }
+    if (message.checkpoints !== false) {
+      writer.uint32(160).bool(message.checkpoints);
     }
     return writer;
   },
@@ -1131,6 +1137,14 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.nonDurable = reader.bool();
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.checkpoints = reader.bool();
             continue;
           }
         }
@@ -1375,6 +1389,9 @@ export const ReadResponse: MessageFns<ReadResponse> = {
       case "nonDurable":
         NonDurableList.encode(message.content.value, writer.uint32(50).fork()).join();
         break;
+      case "checkpointId":
+        writer.uint32(58).string(message.content.value);
+        break;
     }
     return writer;
   },
@@ -1438,6 +1455,14 @@ export const ReadResponse: MessageFns<ReadResponse> = {
             }
 
             message.content = { $case: "nonDurable", value: NonDurableList.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.content = { $case: "checkpointId", value: reader.string() };
             continue;
           }
         }

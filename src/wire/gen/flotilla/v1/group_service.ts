@@ -44,6 +44,7 @@ export interface GroupStart {
     | { $case: "end"; value: boolean }
     | { $case: "sinceMs"; value: number }
     | undefined;
+  incarnation?: string | undefined;
 }
 
 export interface SetGroupRequest {
@@ -163,6 +164,7 @@ export interface JoinGroup {
   group: string;
   leaderOnly: boolean;
   packed: boolean;
+  incarnation?: string | undefined;
 }
 
 export interface Settlement {
@@ -191,6 +193,7 @@ export interface ConsumeResponse {
     | { $case: "settled"; value: Settled }
     | { $case: "packed"; value: PackedDeliveries }
     | undefined;
+  incarnation?: string | undefined;
 }
 
 export interface PackedDeliveries {
@@ -471,7 +474,7 @@ export const CreateGroupResponse: MessageFns<CreateGroupResponse> = {
 };
 
 function createBaseGroupStart(): GroupStart {
-  return { start: undefined };
+  return { start: undefined, incarnation: undefined };
 }
 
 export const GroupStart: MessageFns<GroupStart> = {
@@ -486,6 +489,9 @@ export const GroupStart: MessageFns<GroupStart> = {
       case "sinceMs":
         writer.uint32(24).int64(message.start.value);
         break;
+    }
+    if (message.incarnation !== undefined) {
+      writer.uint32(34).string(message.incarnation);
     }
     return writer;
   },
@@ -525,6 +531,14 @@ export const GroupStart: MessageFns<GroupStart> = {
             }
 
             message.start = { $case: "sinceMs", value: longToNumber(reader.int64()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.incarnation = reader.string();
             continue;
           }
         }
@@ -1837,7 +1851,7 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
 };
 
 function createBaseJoinGroup(): JoinGroup {
-  return { stream: "", group: "", leaderOnly: false, packed: false };
+  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: undefined };
 }
 
 export const JoinGroup: MessageFns<JoinGroup> = {
@@ -1853,6 +1867,9 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.packed !== false) {
       writer.uint32(32).bool(message.packed);
+    }
+    if (message.incarnation !== undefined) {
+      writer.uint32(42).string(message.incarnation);
     }
     return writer;
   },
@@ -1900,6 +1917,14 @@ export const JoinGroup: MessageFns<JoinGroup> = {
             }
 
             message.packed = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.incarnation = reader.string();
             continue;
           }
         }
@@ -2133,7 +2158,7 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined };
+  return { response: undefined, incarnation: undefined };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -2151,6 +2176,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
       case "packed":
         PackedDeliveries.encode(message.response.value, writer.uint32(34).fork()).join();
         break;
+    }
+    if (message.incarnation !== undefined) {
+      writer.uint32(42).string(message.incarnation);
     }
     return writer;
   },
@@ -2198,6 +2226,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.response = { $case: "packed", value: PackedDeliveries.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.incarnation = reader.string();
             continue;
           }
         }

@@ -1,0 +1,165 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { FlotillaError } from '../../../src/base/index.js';
+import { FlotillaClient } from '../../../src/client/index.js';
+import type { Handlers } from '../../../src/rpc/index.js';
+import { RpcServer } from '../../../src/rpc/server.js';
+import { proto } from '../../../src/wire/index.js';
+import { freePorts } from '../../support/free-ports.js';
+import { until } from '../../support/until.js';
+
+const GROUP: proto.Group = {
+  name: 'billing',
+  settings: {
+    filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
+    order: proto.GroupOrder.NAMESPACE,
+    ackTimeoutMs: 30_000,
+    maxDeliveries: 20,
+    backoffMs: 1000,
+    backoffMaxMs: 300_000,
+    maxInFlight: 65_536,
+    maxInFlightPerMember: 1000,
+  },
+  generation: 1,
+  lag: 1,
+  inFlight: 0,
+  members: [],
+  acknowledged: 0,
+  parked: 0,
+  skipped: 0,
+  redelivered: 0,
+};
+
+const EVENT: proto.Event = {
+  id: '0000000000000000000100001',
+  parentId: '',
+  namespace: '/orders/1',
+  timestampMs: 1,
+  data: Buffer.from('20'),
+  type: '',
+  contentType: '',
+  metadata: new Map(),
+};
+
+type Consume = Handlers<typeof proto.GroupServiceDefinition>['consume'];
+
+/** A node that has the group, and tells of `members`. Resolves with its address. */
+async function serve(context: TestContext, consume: Consume, members = (): string[] => []): Promise<string> {
+  const unused = (): Promise<never> => Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
+  const server = new RpcServer({ onInternalError: (error) => process.emitWarning(String(error)) });
+  server.add(proto.ClusterServiceDefinition, {
+    formCluster: unused,
+    removeMember: unused,
+    transferLeadership: unused,
+    drainMember: unused,
+    balanceStreams: unused,
+    getStatus: unused,
+    listMembers: async () => ({ members: members().map((address) => ({ actorId: 1, address })) }),
+  });
+  server.add(proto.GroupServiceDefinition, {
+    createGroup: async () => ({ group: GROUP }),
+    getGroup: unused,
+    listGroups: unused,
+    resetGroup: unused,
+    deleteGroup: unused,
+    setGroup: unused,
+    listParked: unused,
+    replayParked: unused,
+    dropParked: unused,
+    consume,
+  });
+  context.after(() => server.close(0));
+  return `127.0.0.1:${await server.listen('127.0.0.1', 0)}`;
+}
+
+function clientOf(context: TestContext, ...hosts: string[]): FlotillaClient {
+  const client = new FlotillaClient({ hosts });
+  context.after(() => client.close());
+  return client;
+}
+
+test('where the leader and a further node do not answer a member gets its events by way of another', async (context) => {
+  const [leaderPort, deadPort] = await freePorts(2);
+  const joins: boolean[] = [];
+  const done: number[] = [];
+  const address = await serve(context, async (stream, call) => {
+    call.sendHeaders();
+    await stream.receive(({ request }) => {
+      if (request?.$case === 'join') {
+        const { leaderOnly } = request.value;
+        joins.push(leaderOnly);
+        if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
+        void stream.send({ response: { $case: 'joined', value: GROUP } });
+        const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
+        return stream.send({ response: { $case: 'deliveries', value: { deliveries } } });
+      }
+      if (request?.$case !== 'settlement') return undefined;
+      const { requestId, answers } = request.value;
+      done.push(...answers.map(({ deliveryId }) => deliveryId));
+      return stream.send({ response: { $case: 'settled', value: { requestId, outcome: undefined } } });
+    });
+  });
+  const client = clientOf(context, address, `127.0.0.1:${leaderPort}`, `127.0.0.1:${deadPort}`);
+  const stopping = new AbortController();
+  await client.group('billing').run(
+    async (delivery) => {
+      await delivery.acknowledge();
+      stopping.abort();
+    },
+    { signal: stopping.signal },
+  );
+  assert.deepEqual(done, [7]);
+  assert.deepEqual(joins, [true, true, false], 'the leader itself was tried first');
+});
+
+test('a member that joins again asks for the incarnation that it had, and ends where that is gone', async (context) => {
+  const asked: unknown[] = [];
+  const address = await serve(context, async (stream, call) => {
+    call.sendHeaders();
+    await stream.receive(async ({ request }) => {
+      if (request?.$case !== 'join') return;
+      if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'created anew');
+      await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: 'first' });
+      throw new FlotillaError('SHUTTING_DOWN', 'the stream is deleted');
+    });
+  });
+  await assert.rejects(
+    clientOf(context, address)
+      .group('billing')
+      .run(() => undefined),
+    { code: 'POSITION_MISMATCH' },
+  );
+  assert.deepEqual(asked, ['', 'first']);
+});
+
+test('a member that has stayed with one node knows of those that came later', async (context) => {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const later = await serve(context, () => Promise.reject(new FlotillaError('NOT_FOUND', 'at the later node')));
+  let members: string[] = [];
+  let questions = 0;
+  const listed = (): string[] => {
+    questions++;
+    return members;
+  };
+  const first = await serve(
+    context,
+    async (stream, call) => {
+      call.sendHeaders();
+      if (members.length === 0) {
+        await stream.send({ response: { $case: 'joined', value: GROUP } });
+        await until('the new connection has asked for the members', () => questions > 0);
+        members = [later];
+        context.mock.timers.tick(10_000);
+        await until('it has asked again', () => questions > 1);
+      }
+      throw new FlotillaError('NOT_READY', 'this node was removed');
+    },
+    listed,
+  );
+  await assert.rejects(
+    clientOf(context, first)
+      .group('billing')
+      .run(() => undefined),
+    /at the later node/,
+  );
+});
