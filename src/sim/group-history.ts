@@ -9,6 +9,7 @@ import {
   type GroupProgress,
   isIn,
   joined,
+  type Unparking,
 } from '../machine/stream/index.js';
 import type { Delivery } from '../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord } from '../wire/index.js';
@@ -88,15 +89,21 @@ export class GroupHistory {
     if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
     if (progress.generation !== this.state?.generation) return;
     this.requireAnswers(progress);
-    const { copies } = progress.unparking ?? {};
-    for (const [copy, id] of copies === undefined ? [] : this.parked) {
-      const isReplay = isIn(copies ?? [], copy);
-      // Those that retention has taken count as parked until somebody looks.
-      if (isReplay || copy < this.firstCounter) this.parked.delete(copy);
-      if (isReplay) this.replayed.set(copy, id);
-    }
+    if (progress.unparking !== undefined) this.unpark(progress.unparking);
     for (const copy of this.replayed.keys())
       if (isIn(joined(progress.replayed ?? []), copy)) this.replayed.delete(copy);
+  }
+
+  private unpark({ copies, count, lost }: Unparking): void {
+    const left = this.parked.size - count - lost;
+    for (const [copy, id] of this.parked) {
+      if (!isIn(copies, copy)) continue;
+      this.parked.delete(copy);
+      this.replayed.set(copy, id);
+    }
+    // Those that retention has taken count as parked until somebody looks: some were parked after this look began.
+    for (const copy of this.parked.keys())
+      if (copy < this.firstCounter && this.parked.size > left) this.parked.delete(copy);
   }
 
   /** A group passes an event that concerns it only by one answer, or where retention has taken it. */
