@@ -1,4 +1,4 @@
-import { advanced, counter, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
+import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { Event, EventId } from '../event/index.js';
 import { hasRetention } from '../machine/stream/index.js';
 import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../stream/index.js';
@@ -193,11 +193,16 @@ export class ReadSession {
     const { plan, stream, reader } = this;
     let next = first;
     while (!this.chunks.isDone) {
-      if (plan.checkpoints && hasRetention(stream.state.settings)) await this.sendCheckpoint(range, next);
       const stored =
         plan.consistency === 'local'
           ? stream.group.waitCommitted(next, reader.signal)
           : stream.arrivals.reached(next, reader.signal);
+      if (plan.checkpoints && hasRetention(stream.state.settings)) {
+        const last = logIndex(next - 1);
+        // The last record may be one of retention that has yet to take effect, and no further one may come.
+        await Promise.race([stored, stream.group.state.reached(last)]);
+        await this.sendCheckpoint(range, last);
+      }
       if (listener !== undefined) await this.listen(listener, stored);
       await stored;
       const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
@@ -209,15 +214,14 @@ export class ReadSession {
    * A tail that selects few events could not go on elsewhere once retention has removed the last of them. So it hears
    * how far it has come, whenever what it knows lies in the older half of what is kept.
    */
-  private async sendCheckpoint(range: ReadRange, next: LogIndex): Promise<void> {
+  private async sendCheckpoint(range: ReadRange, last: LogIndex): Promise<void> {
     const { stream } = this;
     const { group } = stream;
     const known = Math.max(this.restOf(range).afterCounter, this.checkpoint);
-    const passed = counter(stream.state.nextCounter - 1);
-    if (passed <= known || group.state.appliedIndex >= next) return;
-    // The last record may be one of retention, and no further one may come.
-    await group.state.reached(logIndex(next - 1));
-    if (known >= (stream.first.firstCounter - 1 + passed) / 2) return;
+    const middle = (stream.first.firstCounter + stream.state.nextCounter) / 2 - 1;
+    if (known >= middle || last < group.begin.index) return;
+    const passed = await lastCounterAt(stream, last);
+    if (passed <= known) return;
     this.checkpoint = passed;
     // Any actor will do for the last event that was removed.
     const id = (await locate(stream, passed))?.id ?? { counter: passed, actor: group.self };

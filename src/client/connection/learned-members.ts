@@ -31,12 +31,14 @@ export class LearnedMembers {
   }
 }
 
-/**
- * A tail or a member of a group may stay with one node while all others are exchanged: it asks that one from time to
- * time, until the interval is cleared.
- */
-export function keepLearning(context: LearningContext, connection: Connection): NodeJS.Timeout {
-  return setInterval(() => void tryToLearn(context, connection), LEARN_PERIOD_MS).unref();
+/** A tail or a group's member may stay with one node while all others are exchanged: it asks until its call ends. */
+export function keepLearning(
+  context: LearningContext,
+  connection: Connection,
+  call: { readonly ended: Promise<unknown> },
+): void {
+  const asking = setInterval(() => void tryToLearn(context, connection), LEARN_PERIOD_MS).unref();
+  void call.ended.then(() => clearInterval(asking));
 }
 
 type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;

@@ -64,7 +64,7 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
       attempts.throwIfStopped();
       const client = new RpcClient(read.service, attempts.address, { ...KEEPALIVE, cluster: context.cluster });
       const call = client.serverStream(read.method, read.request(), { signal });
-      const learning = keepLearning(context, client);
+      keepLearning(context, client, call);
       let isLetIn = false;
       let failure: FlotillaError;
       let overdue: NodeJS.Timeout | undefined;
@@ -97,7 +97,6 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
         failure = toFlotillaError(error);
       } finally {
         clearTimeout(overdue);
-        clearInterval(learning);
         call.cancel();
         client.close();
       }

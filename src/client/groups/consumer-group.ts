@@ -176,6 +176,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
         const { leader, code } = failure;
         const asked = attempts.address;
         if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
+        // This node passes on no more: the leader is tried again.
+        if (code === 'TOO_MANY_REQUESTS') silent.clear();
         attempts.address = leader ?? asked;
         await attempts.failed(failure, { isEndless: true });
         isPassedOn = leader !== undefined && silent.has(leader);

@@ -43,7 +43,7 @@ export class Membership implements Answers {
     onJoined: (incarnation: string) => void,
     onDelivery: (delivered: Delivered) => void,
   ): Promise<void> {
-    const learning = keepLearning(this.context, this.client);
+    keepLearning(this.context, this.client, this.call);
     try {
       await connected(this.client, this.call, timeoutMs);
       const value = { stream: this.context.stream, packed: true, ...join };
@@ -60,8 +60,6 @@ export class Membership implements Answers {
       const reason = toFlotillaError(error);
       this.close(reason);
       throw reason;
-    } finally {
-      clearInterval(learning);
     }
   }
 

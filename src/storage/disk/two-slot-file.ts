@@ -56,13 +56,16 @@ export class TwoSlotFile<Content> {
     const file = await disk.openFile(path);
     if (file === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
     try {
-      const bytes = await file.read(2 * SLOT_SPACING_BYTES);
-      const [first, second] = decodeSlots<Content>(path, bytes);
+      const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
       if (newest === undefined)
         throw new FlotillaError('DATA_LOSS', `${path} is damaged: neither of its two slots is valid`);
-      await persistAgain(file, bytes);
-      return new TwoSlotFile(file, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
+      const slots = new TwoSlotFile(file, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
+      // The newest slot is on disk before the other one is touched, unless its fsync had failed: Linux takes such
+      // pages for clean (Rebello et al., "Can Applications Recover from fsync Failures?"). So it is written again.
+      await file.sync();
+      await slots.writeOlder(newest.content);
+      return slots;
     } catch (error) {
       await file.close();
       throw error;
@@ -125,15 +128,6 @@ export class TwoSlotFile<Content> {
   private writeOther(): void {
     this.file.write(encodeSlot(this.sequence, this.content), this.durable === 0 ? SLOT_SPACING_BYTES : 0);
   }
-}
-
-/**
- * An fsync alone would not do: after a failed one Linux takes the pages for clean, and no later one writes them
- * (Rebello et al., "Can Applications Recover from fsync Failures?").
- */
-async function persistAgain(file: DiskFile, bytes: Uint8Array): Promise<void> {
-  file.write(bytes, 0);
-  await file.sync();
 }
 
 /** What is in such a file, read without being able to write to it. */
