@@ -1,4 +1,5 @@
 import {
+  type ActorId,
   FlotillaError,
   type GroupId,
   groupId,
@@ -87,10 +88,10 @@ export class Cluster {
   /**
    * Takes a member out, on the leader; resolves when it is none any more and no group's configuration names it. Rejects
    * with INVALID_ARGUMENT where there is no such member or no other, with OUTCOME_UNKNOWN where it takes too long, and
-   * as `Group.execute` does.
+   * as `Group.execute` does. Members that are `unreachable` get its replicas only where there is no other.
    */
-  async remove(seat: Seat): Promise<void> {
-    await this.group.execute(leavingCommand(this.group.self, seat));
+  async remove(seat: Seat, unreachable: readonly ActorId[] = []): Promise<void> {
+    await this.group.execute(leavingCommand(this.group.self, seat, unreachable));
     const late = new AbortController();
     const timer = this.clock.after(LIMITS.memberChangeMs, () => late.abort());
     try {

@@ -30,13 +30,13 @@ export interface MembershipReconcilerOptions {
 interface Copy {
   /** The members that are to get a replica, or have one that does not vote yet, and can be reached. */
   readonly targets: readonly ActorId[];
-  /** Those of them that take nothing, for their disks are full. */
-  readonly fullTargets: readonly ActorId[];
+  /** Those of them that take nothing, as with a full disk. */
+  readonly stalledTargets: readonly ActorId[];
 }
 
 /**
  * Streams that this node, as their leader, copies to new replicas: so many at a time, and the others wait. Copies to a
- * full disk stand still: they do not count, and no further one is begun.
+ * stalled member do not count, and no further one to it is begun.
  */
 export class Copying {
   private readonly admitted = new Set<Copy>();
@@ -44,8 +44,8 @@ export class Copying {
   admits(copy: Copy): boolean {
     for (const each of this.admitted) if (each.targets.length === 0) this.admitted.delete(each);
     const admitted = [...this.admitted];
-    const full = admitted.flatMap(({ fullTargets }) => fullTargets);
-    const proceeds = ({ targets }: Copy): boolean => targets.some((actor) => !full.includes(actor));
+    const stalled = admitted.flatMap(({ stalledTargets }) => stalledTargets);
+    const proceeds = ({ targets }: Copy): boolean => targets.some((actor) => !stalled.includes(actor));
     if (admitted.filter(proceeds).length < LIMITS.streamsCopied && proceeds(copy)) this.admitted.add(copy);
     return this.admitted.has(copy);
   }
@@ -90,8 +90,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return this.places.filter((seat) => !voters.includes(seat.actor) && isLinked(seat)).map(({ actor }) => actor);
   }
 
-  get fullTargets(): readonly ActorId[] {
-    return this.targets.filter((actor) => this.options.group.members.hasFullDisk(actor));
+  get stalledTargets(): readonly ActorId[] {
+    return this.targets.filter((actor) => this.options.group.members.isStalled(actor));
   }
 
   /** Of the nodes that are to go, those that no other group needs here. */
@@ -160,7 +160,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const isUp = (seat: Seat): boolean => seat.actor === group.self || isLinked(seat);
     if (voters.length > FAULT_TOLERANT_VOTERS || !voters.includes(leaving.actor) || !isUp(leaving)) return [];
     return cluster.state.members.filter(
-      (member) => member.isLeaving !== true && isUp(member) && !group.members.hasFullDisk(member.actor),
+      (member) => member.isLeaving !== true && isUp(member) && !group.members.isStalled(member.actor),
     );
   }
 }

@@ -1,7 +1,7 @@
 import { type ActorId, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../group/index.js';
-import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, streamOf } from '../machine/cluster/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, mayName, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import {
   DEFAULT_GROUP,
@@ -155,13 +155,19 @@ export class Replication {
     if (only === undefined) await this.catchUp();
     const { cluster, streams } = this;
     const { self, clock } = this.options;
-    const asked = cluster.state.streams.filter(
-      (entry) =>
-        isHeldBy(entry, self.actor) && (only === undefined ? entry.restoredBy === undefined : entry.group === only),
-    );
+    const concerned =
+      only === undefined
+        ? this.streamsNaming(seat).filter(({ restoredBy }) => restoredBy === undefined)
+        : cluster.state.streams.filter(({ group }) => group === only);
+    const asked = concerned.filter((entry) => isHeldBy(entry, self.actor));
     const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
     const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
     return isHere && (await haveLetGo(groups, seat, clock));
+  }
+
+  /** Those that have ever been placed on a member: one without a majority must not hold up the others' leaving. */
+  private streamsNaming({ actor }: Seat): CatalogueEntry[] {
+    return this.cluster.state.streams.filter((entry) => mayName(entry, actor));
   }
 
   private takesPart(group: GroupId): boolean {
@@ -190,23 +196,23 @@ export class Replication {
    */
   private async isLetGo(seat: Seat, options: ReconcilingOptions): Promise<boolean> {
     const { clock } = this.options;
-    const groups = (): StreamGroup[] => [...this.streams.all].map(({ group }) => group);
+    const groups = this.streamsNaming(seat).flatMap(({ group }) => this.streams.get(group)?.group ?? []);
     if (!this.cluster.state.members.some((member) => sameSeat(member, seat)))
       return await haveLetGo(
-        groups().filter(({ id }) => id === DEFAULT_GROUP),
+        groups.filter(({ id }) => id === DEFAULT_GROUP),
         seat,
         clock,
       );
-    if (isNamedIn(groups(), seat)) return false;
+    if (isNamedIn(groups, seat)) return false;
     return (await this.isLetGoElsewhere(seat, options)) && (await this.hasLetGo(seat));
   }
 
   /** Of the streams that this node does not have, each is answered for by one that has it. */
   private async isLetGoElsewhere(seat: Seat, { links }: ReconcilingOptions): Promise<boolean> {
-    const { members, streams } = this.cluster.state;
+    const { members } = this.cluster.state;
     const { self, clock } = this.options;
     const asked = new Set<ActorId>();
-    for (const entry of streams) {
+    for (const entry of this.streamsNaming(seat)) {
       const holders = members.filter(({ actor, isLeaving }) => isLeaving !== true && isHeldBy(entry, actor));
       if (holders.some(({ actor }) => actor === self.actor || asked.has(actor))) continue;
       const holder = holders.find((member) => links.isLinkedWith(member));

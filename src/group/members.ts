@@ -4,11 +4,14 @@ import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './proposals.js';
 
+/** A node that has joined makes its replicas one after another, which may take some election time-outs. */
+const STALLED_TIMEOUTS = 10;
+
 /** The members of one group, and the changes of them while this node leads. */
 export class Members {
   private readonly parts: Pick<
     GroupParts,
-    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored'
+    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored' | 'settings'
   >;
   private seen: Membership;
   /** What was committed when a leader first sent this node records. */
@@ -47,9 +50,13 @@ export class Members {
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }
 
-  /** A follower has told this leader that it takes no events. */
-  hasFullDisk(actor: ActorId): boolean {
-    return this.parts.core.progressOf(actor)?.diskPressure === 'full';
+  /** A follower has told this leader that its disk is full, or has long been silent, as one that has no replica is. */
+  isStalled(actor: ActorId): boolean {
+    const { core, clock, settings } = this.parts;
+    const progress = core.progressOf(actor);
+    if (progress === undefined) return false;
+    const silentMs = core.isQuiesced ? 0 : clock.nowMs() - progress.lastHeardMs;
+    return progress.diskPressure === 'full' || silentMs > STALLED_TIMEOUTS * settings.electionTimeoutMs;
   }
 
   /** The log has taken this node in and, later, out again. Before the log's first record nobody was taken in. */

@@ -135,6 +135,8 @@ export class ClusterMember {
     this.links = links;
     this.replication = replication;
     this.discovery = new PeerDiscovery({
+      linked: () =>
+        known.members.filter((member) => links.isLinkedWith(member)).map((member) => links.located(member).address),
       self,
       clusterId,
       missing: () => links.missing(),
@@ -277,7 +279,7 @@ export class ClusterMember {
     const { versions, formation, directory, founded, self, onFatal } = this.options;
     versions.follow(state.activeVersion);
     links.setMembers(known.follow(state));
-    formation.setMembers(known.members);
+    formation.setMembers(known.members.map((member) => links.located(member)));
     directory.follow(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
     if (!known.hasSelf) return;
     clearTimeout(this.farewell);

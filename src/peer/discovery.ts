@@ -151,6 +151,8 @@ export interface PeerDiscoveryOptions {
   readonly clusterId: string;
   /** The members that can't be reached now. */
   readonly missing: () => readonly Member[];
+  /** HOST:PORT of those that can. */
+  readonly linked: () => readonly string[];
   /** HOST:PORT that this node was started with. */
   readonly peerAddresses: readonly string[];
   /** Hears of a node, and where it is said to be. */
@@ -165,8 +167,8 @@ export interface PeerDiscoveryOptions {
 
 /**
  * Looks for members that can't be reached where the cluster's state says that they are: they may have been started at
- * other addresses while this node was away. A node that listens at an address which this one was started with tells its
- * own identity, and where the others are.
+ * other addresses while this node was away. A linked member, or a node at an address which this one was started with,
+ * tells its own identity, and where the others are.
  */
 export class PeerDiscovery {
   private readonly options: PeerDiscoveryOptions;
@@ -192,10 +194,10 @@ export class PeerDiscovery {
   }
 
   private async searchOn(): Promise<void> {
-    const { missing, peerAddresses } = this.options;
-    const addresses = missing().length === 0 ? [] : peerAddresses;
-    this.discovery.keep(new Set(addresses));
-    await Promise.all(addresses.map((address) => this.ask(address)));
+    const { missing, linked, peerAddresses } = this.options;
+    const addresses = new Set(missing().length === 0 ? [] : [...peerAddresses, ...linked()]);
+    this.discovery.keep(addresses);
+    await Promise.all([...addresses].map((address) => this.ask(address)));
     if (!this.stopped) this.start();
   }
 

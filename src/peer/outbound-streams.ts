@@ -12,7 +12,13 @@ import {
 } from '../base/index.js';
 import { NO_PRODUCER } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
-import { type ChannelSecurity, type ClientDuplex, type ClientReadable, RpcClient } from '../rpc/index.js';
+import {
+  type ChannelSecurity,
+  type ClientDuplex,
+  type ClientReadable,
+  type ConnectionOptions,
+  RpcClient,
+} from '../rpc/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
 import { conditionsToProto, frameOf, type NodeKey, proto, stampToProto } from '../wire/index.js';
 import { CallerHandshake } from './handshake.js';
@@ -145,9 +151,7 @@ export class OutboundStreams {
     return new OutboundRelay(call, {
       ...options,
       to: this.hello.wanted.actor,
-      client: options.isLasting
-        ? connectionTo(this.client.address, this.options, 2 * LIMITS.readResponseBytes)
-        : this.client,
+      client: options.isLasting ? connectionTo(this.client.address, this.options, LASTING) : this.client,
       handshake: new CallerHandshake(this.hello, key, 'Relay'),
       vouchers,
     });
@@ -220,13 +224,21 @@ export class OutboundStreams {
   }
 }
 
+const LINK: ConnectionOptions = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
+
+/** A node without a replica hears of no successor: it misses a silent leader as soon as that leader's client would. */
+const LASTING: ConnectionOptions = {
+  keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
+  keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
+  windowBytes: 2 * LIMITS.readResponseBytes,
+};
+
 function connectionTo(
   address: string,
   { security }: Pick<OutboundOptions, 'security'>,
-  windowBytes?: number,
+  bounds = LINK,
 ): RpcClient<typeof proto.PeerServiceDefinition> {
-  const keepalive = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
-  return new RpcClient(proto.PeerServiceDefinition, address, { ...keepalive, windowBytes, security });
+  return new RpcClient(proto.PeerServiceDefinition, address, { ...bounds, security });
 }
 
 /** A node that has not proved to be the peer must not make this one set its data aside, or leave the cluster. */

@@ -134,7 +134,9 @@ export class RaftCore {
   }
 
   /** What this server knows of a follower; undefined where it does not lead one of that id. */
-  progressOf(actor: ActorId): Readonly<Pick<Progress, 'matchIndex' | 'confirmedRound' | 'diskPressure'>> | undefined {
+  progressOf(
+    actor: ActorId,
+  ): Readonly<Pick<Progress, 'matchIndex' | 'confirmedRound' | 'diskPressure' | 'lastHeardMs'>> | undefined {
     return this.leading?.progress.get(actor);
   }
 

@@ -205,11 +205,13 @@ export function peerPresenceChanged(server: ServerState, peer: ActorId, state: '
     if (progress === undefined) return;
     followerLost(server, role, peer);
     progress.lastHeardMs = Math.min(progress.lastHeardMs, nowMs - settings.electionTimeoutMs);
-  } else if (role.name === 'follower' && role.leader === peer && role.quiescence === 'quiesced') {
+  } else if (role.name === 'follower' && role.leader === peer && role.quiescence !== 'awake') {
+    const plannedMs = role.quiescence === 'waking' ? server.electionDeadlineMs : Number.POSITIVE_INFINITY;
     role.quiescence = 'waking';
     // The driver has waited for it already; many groups rely on the node, and must not all campaign at once.
     server.leaderHeardMs = nowMs - settings.electionTimeoutMs;
     server.resetElectionDeadline(0, settings.electionTimeoutMs);
+    server.electionDeadlineMs = Math.min(server.electionDeadlineMs, plannedMs);
     askLeaderToSpeak(server, role);
   }
 }

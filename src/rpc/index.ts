@@ -11,7 +11,7 @@ export {
   NODE_NAME,
   renewChannelSecurity,
 } from './channel-security.js';
-export { type CallOptions, RpcClient } from './client.js';
+export { type CallOptions, type ConnectionOptions, RpcClient } from './client.js';
 export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
 export { ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';

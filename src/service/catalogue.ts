@@ -31,7 +31,7 @@ import {
 } from '../machine/stream/index.js';
 import type { ClusterView } from './cluster.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from './leader-calls.js';
-import { requireCluster } from './members.js';
+import { requireCluster, unreachableIn } from './members.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** A stream, by the catalogue of the cluster. */
@@ -293,9 +293,7 @@ export class Catalogue {
       name,
       incarnation,
       replicas: replicas === 0 ? LIMITS.streamReplicasDefault : replicas,
-      away: cluster.state.members
-        .filter((member) => member.actor !== self.actor && !isLinked(member))
-        .map(({ actor }) => actor),
+      away: unreachableIn(cluster.state, { self, isLinked }),
       ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
       ...(restoredBy === undefined ? {} : { restoredBy }),
     });

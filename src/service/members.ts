@@ -82,8 +82,9 @@ export async function removeMember(view: MembersView, id: number): Promise<reado
   const cluster = leading(view.cluster, view);
   const member = await findMember(cluster, actor);
   requireQuorumWithout(view, actor);
-  requireMovable(view, cluster.state, actor);
-  await cluster.remove({ actor, instance: member.instance });
+  const unreachable = unreachableIn(cluster.state, view);
+  requireMovable(cluster.state, unreachable, actor);
+  await cluster.remove({ actor, instance: member.instance }, unreachable);
   return cluster.group.members.committed.voters;
 }
 
@@ -159,13 +160,21 @@ function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
   return view.groups.filter(({ id }) => streamOf(state, id)?.placement === undefined);
 }
 
+/** The other members with which this node is not linked. */
+export function unreachableIn(
+  { members }: ClusterState,
+  { self, isLinked }: Pick<MembersView, 'self' | 'isLinked'>,
+): ActorId[] {
+  return members.filter((member) => member.actor !== self.actor && !isLinked(member)).map(({ actor }) => actor);
+}
+
 /** Only a majority of a stream's replicas can copy it to another member. The member that leaves counts, if it runs. */
-function requireMovable({ self, isLinked }: MembersView, { members, streams }: ClusterState, leaving: ActorId): void {
-  const there = members.filter((member) => member.actor === self.actor || isLinked(member)).map(({ actor }) => actor);
+function requireMovable({ streams }: ClusterState, unreachable: readonly ActorId[], leaving: ActorId): void {
   const stuck = streams.filter(({ placement }) => {
     const { replicas = [] } = placement ?? {};
     return (
-      replicas.includes(leaving) && 2 * replicas.filter((actor) => there.includes(actor)).length <= replicas.length
+      replicas.includes(leaving) &&
+      2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length
     );
   });
   const [first] = stuck;

@@ -170,6 +170,26 @@ test(
 );
 
 test(
+  'a member that comes back at another address is found by a leader that has joined meanwhile',
+  withCluster({ nodes: 4 }, async (cluster) => {
+    const [one, two, three, four] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
+    const founders = [one, two, three];
+    for (const node of founders) node.peers = founders.filter((peer) => peer !== node).map(({ address }) => address);
+    for (const node of founders) node.start();
+    await cluster.ready();
+    await three.kill('SIGKILL');
+    four.peers = [one.address];
+    await joins(cluster, four);
+    await leaves(cluster, one.actor);
+    await until('the newcomer leads', async () => (await cluster.command(two, ['cluster', 'drain', '2'])).code === 0);
+    [three.port = 0] = await freePorts(1);
+    three.start();
+    await cluster.ready();
+    assert.equal((await cluster.command(three, ['produce', '-n', '/again', '-d', 'here'])).code, 0);
+  }),
+);
+
+test(
   'an actor id that is taken by another data directory is refused, and the cluster goes on',
   withReadyCluster({}, async (cluster) => {
     await cluster.node(2).kill('SIGTERM');

@@ -134,6 +134,18 @@ test("a member stays in group 0 while that group's leader has yet to make a repl
   assert.deepEqual(cluster.node(1).cluster.group.membership.voters, [1, 2]);
 });
 
+test('a member leaves while another is down, which has the fewest replicas and a stream of its own', async () => {
+  const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, segmentRecords: 100 });
+  await create(cluster, 'on-4', 1, [1, 2, 3, 5]);
+  for (const name of ['a', 'b', 'c', 'd']) await create(cluster, name, 3, [4]);
+  cluster.crash(4, 'refused');
+  await cluster.advance(3000);
+  const leader = present(clusterLeader(cluster), 'the cluster is led');
+  const removed = fateOf(leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), [actorId(4)]));
+  await cluster.advanceUntil('it is removed', WITHIN_MS, () => removed.state !== 'pending');
+  assert.equal(removed.state, 'resolved', removed.code);
+});
+
 test('a stream that has lost its majority with a node keeps its successor out of no other group', async () => {
   const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
   await create(cluster, 'lost', 2, [2]);
@@ -152,25 +164,42 @@ test('a stream that has lost its majority with a node keeps its successor out of
   );
 });
 
-test('copies to a full disk hold up no copy to another member, and no more of them are begun', async () => {
-  const cluster = new TestCluster({ founders: [1], spares: [2, 3], reconciles: true, segmentRecords: 100 });
-  const streams: GroupId[] = [];
-  for (let made = 0; made < 9; made++) streams.push(await create(cluster, `s${made}`, 1, []));
-  const votesOf = (actor: number): number =>
-    streams.filter((id) => cluster.node(actor).groups.group(id)?.membership.voters.includes(actorId(actor))).length;
-  const learnersOn2 = (): number =>
-    streams.filter((id) => cluster.node(1).groups.group(id)?.membership.learners.includes(actorId(2))).length;
-  for (const actor of [2, 3]) {
-    cluster.start(actor).groups.diskPressureChanged(actor === 2 ? 'full' : 'ok');
-    const member = memberOf(actorId(actor));
-    fateOf(cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }));
-    await cluster.advance(2000);
-  }
-  await cluster.advanceUntil('node 3 has its share', WITHIN_MS, () => votesOf(3) === 3);
-  assert.ok(learnersOn2() <= LIMITS.streamsCopied);
-  cluster.node(2).groups.diskPressureChanged('ok');
-  await cluster.advanceUntil('node 2 has its share', WITHIN_MS, () => votesOf(2) === 3);
-});
+/** Each keeps node 2 from taking copies, and returns what ends that. */
+const OBSTRUCTIONS: Record<string, (cluster: TestCluster) => () => void> = {
+  'a full disk': (cluster) => {
+    cluster.node(2).groups.diskPressureChanged('full');
+    return () => cluster.node(2).groups.diskPressureChanged('ok');
+  },
+  'a node that can make no replica': (cluster) => {
+    const { storage } = cluster.node(2);
+    const createGroup = storage.createGroup.bind(storage);
+    storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));
+    return () => Object.assign(storage, { createGroup });
+  },
+};
+
+for (const [what, obstruct] of Object.entries(OBSTRUCTIONS))
+  test(`copies to ${what} hold up no copy to another member, and no more of them are begun`, async () => {
+    const cluster = new TestCluster({ founders: [1], spares: [2, 3], reconciles: true, segmentRecords: 100 });
+    const streams: GroupId[] = [];
+    for (let made = 0; made < 9; made++) streams.push(await create(cluster, `s${made}`, 1, []));
+    const votesOf = (actor: number): number =>
+      streams.filter((id) => cluster.node(actor).groups.group(id)?.membership.voters.includes(actorId(actor))).length;
+    const learnersOn2 = (): number =>
+      streams.filter((id) => cluster.node(1).groups.group(id)?.membership.learners.includes(actorId(2))).length;
+    cluster.start(2);
+    cluster.start(3);
+    const clear = obstruct(cluster);
+    for (const actor of [2, 3]) {
+      const member = memberOf(actorId(actor));
+      fateOf(cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }));
+      await cluster.advance(2000);
+    }
+    await cluster.advanceUntil('node 3 has its share', WITHIN_MS, () => votesOf(3) === 3);
+    assert.ok(learnersOn2() <= LIMITS.streamsCopied);
+    clear();
+    await cluster.advanceUntil('node 2 has its share', WITHIN_MS, () => votesOf(2) === 3);
+  });
 
 test('a replica that could not be removed at first does not begin again, and goes later', async () => {
   const cluster = await withStream();

@@ -214,6 +214,18 @@ test('a change of the members and a transfer wake the group', () => {
   assert.deepEqual(other.leaders, [2]);
 });
 
+test('followers that a client has woken do not wait anew for a leader whose node has fallen silent', () => {
+  const cluster = quiescedCluster();
+  cluster.cut(1);
+  for (const survivor of [2, 3]) {
+    cluster.node(survivor).core.expectLeader(cluster.nowMs);
+    cluster.presence(survivor, 1, 'silent');
+  }
+  cluster.tick(999, 2);
+  cluster.settle();
+  assert.deepEqual(cluster.leaders, [1, 2]);
+});
+
 test('a follower that is about to forward something expects to hear the leader', () => {
   const cluster = quiescedCluster();
   cluster.node(2).core.expectLeader(cluster.nowMs);

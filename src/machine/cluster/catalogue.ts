@@ -31,6 +31,8 @@ export interface Placement {
   readonly founders: readonly Seat[];
   /** … but for the replicas that came later: a founder from which the stream has moved away is one like others. */
   readonly later: readonly ActorId[];
+  /** The members from which it has moved away; absent: it has never moved. */
+  readonly former?: readonly ActorId[];
 }
 
 /** A stream that is to be made: what the machine makes of it is a {@link CatalogueEntry}. */
@@ -60,4 +62,9 @@ export function streamOf({ streams }: Catalogue, group: GroupId): CatalogueEntry
 /** Whether a member has a replica of a stream, or is to get one. */
 export function isHeldBy({ placement }: CatalogueEntry, actor: ActorId): boolean {
   return placement === undefined || placement.replicas.includes(actor);
+}
+
+/** Whether the configuration of a stream's group may name a member: no other stream has to let it go. */
+export function mayName(entry: CatalogueEntry, actor: ActorId): boolean {
+  return isHeldBy(entry, actor) || entry.placement?.former?.includes(actor) === true;
 }

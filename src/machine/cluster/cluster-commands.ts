@@ -63,8 +63,8 @@ export interface ClusterContents {
   readonly member: TakenIn;
   /** A member has another address than before. */
   readonly 'member-address': Member;
-  /** A member is to be taken out of all configurations. */
-  readonly 'member-leaving': Seat;
+  /** A member is to be taken out of all configurations. Its replicas go to `unreachable` members last. */
+  readonly 'member-leaving': Seat & { readonly unreachable?: readonly ActorId[] };
   /** No configuration names it any more. */
   readonly 'member-left': Seat;
   /** A member has been gone for long, or is there again. */
@@ -137,6 +137,10 @@ export function memberCommand(actor: ActorId, content: TakenIn, predecessor?: st
   return predecessor === undefined ? command : { ...command, predecessor };
 }
 
-export function leavingCommand(actor: ActorId, seat: Seat): CommandOf<'member-leaving'> {
-  return clusterCommand('member-leaving', actor, seat);
+export function leavingCommand(
+  actor: ActorId,
+  seat: Seat,
+  unreachable: readonly ActorId[] = [],
+): CommandOf<'member-leaving'> {
+  return clusterCommand('member-leaving', actor, unreachable.length === 0 ? seat : { ...seat, unreachable });
 }

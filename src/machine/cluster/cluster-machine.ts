@@ -26,7 +26,7 @@ import type {
   RestoredStream,
   TakenIn,
 } from './cluster-commands.js';
-import { balanced, placeFor, withLeaders } from './placement.js';
+import { balanced, placeFor, withLeaders, withoutFormer } from './placement.js';
 
 /** What the records of the cluster's group mean: the members, the active version and the catalogue of streams. */
 export class ClusterMachine implements StateMachine {
@@ -85,8 +85,10 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
       return balanced(takenIn(state, contentOf(kind, payload)));
     case 'member-address':
       return moved(state, contentOf(kind, payload));
-    case 'member-leaving':
-      return balanced(leaving(state, contentOf(kind, payload)));
+    case 'member-leaving': {
+      const { unreachable, ...seat } = contentOf(kind, payload);
+      return balanced(leaving(state, seat), unreachable);
+    }
     case 'member-left':
       return left(state, contentOf(kind, payload));
     case 'member-away':
@@ -204,7 +206,7 @@ function drained(state: ClusterState, { isDrained, ...seat }: DrainedMember): Cl
 
 function left(state: ClusterState, seat: Seat): ClusterState {
   const members = state.members.filter((member) => !(sameSeat(member, seat) && member.isLeaving));
-  return members.length === state.members.length ? state : { ...state, members };
+  return members.length === state.members.length ? state : withoutFormer({ ...state, members }, seat.actor);
 }
 
 function activated(state: ClusterState, version: number): ClusterState {

@@ -11,6 +11,7 @@ export {
 export {
   type CatalogueEntry,
   isHeldBy,
+  mayName,
   type NewStream,
   type Placement,
   streamNamed,

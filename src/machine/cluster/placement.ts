@@ -27,14 +27,24 @@ export function placeFor(
 
 /**
  * Gives each stream the replicas that it lacks, as after one of its members has left, and each member its share of the
- * replicas and of leading. No more replicas move than have to.
+ * replicas and of leading. No more replicas move than have to. Members that are `unreachable` keep what they have, and
+ * get more only where others lack.
  */
-export function balanced(state: ClusterState): ClusterState {
-  const standing = standingOf(state.members);
+export function balanced(state: ClusterState, unreachable: readonly ActorId[] = []): ClusterState {
+  const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
-  const complete = replaced(state, load, (placement) => completed(placement, standing, load));
-  const shares = sharesOf(standing.fit, load);
+  const takers = [reachable.fit, reachable.there, standing.there];
+  const complete = replaced(state, load, (placement) => completed(placement, standing, takers, load));
+  const shares = sharesOf(reachable.fit, load);
   return withLeaders(replaced(complete, load, (placement) => levelled(placement, shares, load)));
+}
+
+/** No configuration names a member that has left. */
+export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState {
+  return placedAnew(state, (placement) => {
+    const { former = [] } = placement;
+    return former.includes(actor) ? { ...placement, former: without(former, [actor]) } : placement;
+  });
 }
 
 /** Gives each member its share of leading, and nothing to lead to one that can't, while another has a replica. */
@@ -115,11 +125,16 @@ function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standin
  * A replica on a member that is away is given up where another member can take its place, and where there is a majority
  * that can copy it.
  */
-function completed({ replicas, wanted }: Placement, { fit, there, staying }: Standing, load: Load): readonly ActorId[] {
+function completed(
+  { replicas, wanted }: Placement,
+  { there, staying }: Standing,
+  takers: readonly (readonly ActorId[])[],
+  load: Load,
+): readonly ActorId[] {
   const held = replicas.filter((actor) => staying.includes(actor));
   const reached = held.filter((actor) => there.includes(actor));
   const isLost = 2 * (held.length - reached.length) >= replicas.length;
-  const next = filled(isLost ? held : reached, wanted, [fit, there, held], load);
+  const next = filled(isLost ? held : reached, wanted, [...takers, held], load);
   // The last one stays where it is until somebody can take its place.
   return next.length === 0 ? replicas : next;
 }
@@ -167,7 +182,9 @@ function replaced(state: ClusterState, load: Load, choose: (placement: Placement
     const [added, removed] = [without(replicas, placement.replicas), without(placement.replicas, replicas)];
     if (added.length + removed.length === 0) return placement;
     load.change(removed, added);
-    return { ...placement, replicas, later: inOrder([...without(placement.later, removed), ...added]) };
+    const later = inOrder([...without(placement.later, removed), ...added]);
+    const former = inOrder([...without(placement.former ?? [], added), ...removed]);
+    return { ...placement, replicas, later, former };
   });
 }
 
