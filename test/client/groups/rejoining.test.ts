@@ -78,7 +78,7 @@ function clientOf(context: TestContext, ...hosts: string[]): FlotillaClient {
   return client;
 }
 
-test('where the leader and a further node do not answer a member gets its events by way of another', async (context) => {
+test('a member gets its events by way of a third node when the leader and another are silent', async (context) => {
   const [leaderPort, deadPort] = await freePorts(2);
   const joins: boolean[] = [];
   const done: number[] = [];
