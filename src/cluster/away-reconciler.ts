@@ -48,7 +48,10 @@ export class AwayReconciler extends LeaderLoop {
     );
     if (changed === undefined) return 'later';
     const { actor, instance, isAway: wasAway = false } = changed;
-    await cluster.group.execute(clusterCommand('member-away', self, { actor, instance, isAway: !wasAway }));
+    const unreachable = cluster.unreachableBy(isLinked);
+    await cluster.group.execute(
+      clusterCommand('member-away', self, { actor, instance, isAway: !wasAway, unreachable }),
+    );
     logger.info(
       { member: actor },
       wasAway ? 'a member is back: it takes its share of the streams' : 'a member is away: others take its replicas',

@@ -13,6 +13,7 @@ import {
 import type { Clock, Group } from '../group/index.js';
 import {
   type ApiKey,
+  type Balancing,
   type CatalogueEntry,
   type ClusterCommand,
   type ClusterMachine,
@@ -38,6 +39,11 @@ export interface ClusterOptions {
   /** It has not begun. */
   readonly group: Group<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
+}
+
+interface Joining extends Balancing {
+  /** The instance whose seat the node may take. */
+  readonly predecessor?: string | undefined;
 }
 
 /** The cluster, as one node has it: what group 0 says of members, versions and streams, and the changes of it. */
@@ -69,6 +75,12 @@ export class Cluster {
     return this.names.entries.get(name.toLowerCase());
   }
 
+  /** The other members with which this node is not linked. */
+  unreachableBy(isLinked: (seat: Seat) => boolean): ActorId[] {
+    const others = this.state.members.filter(({ actor }) => actor !== this.group.self);
+    return others.filter((member) => !isLinked(member)).map(({ actor }) => actor);
+  }
+
   /** Called within a turn of the group, with each new state. */
   onChange(listener: (state: ClusterState) => void): void {
     this.listeners.push(listener);
@@ -76,22 +88,21 @@ export class Cluster {
 
   /**
    * Takes a node in, on the leader: it is a member when this resolves, and is brought into each group's configuration
-   * from then on. `predecessor`: the instance whose seat it may take. Rejects with FOREIGN_NODE where its actor id
-   * belongs to another node, with MEMBERSHIP_CHANGING where another node was taken in at the same time, and as
-   * `Group.execute` does.
+   * from then on. Rejects with FOREIGN_NODE where its actor id belongs to another node, with MEMBERSHIP_CHANGING where
+   * another node was taken in at the same time, and as `Group.execute` does.
    */
-  async takeIn(member: Member, voucher: Voucher, predecessor?: string): Promise<ClusterState> {
-    await this.group.execute(memberCommand(this.group.self, { member, voucher }, predecessor));
+  async takeIn(member: Member, voucher: Voucher, { predecessor, ...balancing }: Joining = {}): Promise<ClusterState> {
+    await this.group.execute(memberCommand(this.group.self, { member, voucher, ...balancing }, predecessor));
     return this.state;
   }
 
   /**
    * Takes a member out, on the leader; resolves when it is none any more and no group's configuration names it. Rejects
    * with INVALID_ARGUMENT where there is no such member or no other, with OUTCOME_UNKNOWN where it takes too long, and
-   * as `Group.execute` does. Members that are `unreachable` get its replicas only where there is no other.
+   * as `Group.execute` does.
    */
-  async remove(seat: Seat, unreachable: readonly ActorId[] = []): Promise<void> {
-    await this.group.execute(leavingCommand(this.group.self, seat, unreachable));
+  async remove(seat: Seat, balancing: Balancing = {}): Promise<void> {
+    await this.group.execute(leavingCommand(this.group.self, { ...seat, ...balancing }));
     const late = new AbortController();
     const timer = this.clock.after(LIMITS.memberChangeMs, () => late.abort());
     try {
@@ -134,8 +145,8 @@ export class Cluster {
   }
 
   /** Gives the members an even share of the streams, on the leader. Rejects as `Group.execute` does. */
-  async balance(): Promise<void> {
-    await this.group.execute(clusterCommand('balance', this.group.self, {}));
+  async balance(balancing: Balancing = {}): Promise<void> {
+    await this.group.execute(clusterCommand('balance', this.group.self, balancing));
   }
 
   /** Makes an API key, on the leader. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and as `Group.execute` does. */

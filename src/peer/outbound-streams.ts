@@ -151,7 +151,7 @@ export class OutboundStreams {
     return new OutboundRelay(call, {
       ...options,
       to: this.hello.wanted.actor,
-      client: options.isLasting ? connectionTo(this.client.address, this.options, LASTING) : this.client,
+      client: options.isLasting ? connectionTo(this.client.address, this.options, lastingBounds(options)) : this.client,
       handshake: new CallerHandshake(this.hello, key, 'Relay'),
       vouchers,
     });
@@ -226,12 +226,15 @@ export class OutboundStreams {
 
 const LINK: ConnectionOptions = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
 
-/** A node without a replica hears of no successor: it misses a silent leader as soon as that leader's client would. */
-const LASTING: ConnectionOptions = {
+/** A node without a replica hears of no successor: it misses a silent leader as soon as that leader's reader would. */
+const PROBING: ConnectionOptions = {
   keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
   keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
-  windowBytes: 2 * LIMITS.readResponseBytes,
 };
+
+function lastingBounds({ probesOften = false }: RelayOptions): ConnectionOptions {
+  return { ...(probesOften ? PROBING : LINK), windowBytes: 2 * LIMITS.readResponseBytes };
+}
 
 function connectionTo(
   address: string,

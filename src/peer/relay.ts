@@ -18,6 +18,11 @@ export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal
 export interface RelayOptions {
   /** It has a connection of its own: where its client is slow, it must not hold up what else the peer answers. */
   readonly isLasting: boolean;
+  /**
+   * Of one that lasts: nothing else tells this node that the other one has fallen silent, so it asks often. Not for
+   * batches, which a short stall would leave in doubt.
+   */
+  readonly probesOften?: boolean;
   /** Aborted when nobody waits for the answer any more. */
   readonly signal?: AbortSignal | undefined;
 }

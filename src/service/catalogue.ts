@@ -31,7 +31,7 @@ import {
 } from '../machine/stream/index.js';
 import type { ClusterView } from './cluster.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from './leader-calls.js';
-import { requireCluster, unreachableIn } from './members.js';
+import { requireCluster } from './members.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** A stream, by the catalogue of the cluster. */
@@ -286,14 +286,13 @@ export class Catalogue {
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
     const initialSettings = initialSettingsOf(settings);
-    const { self, isLinked } = this.view();
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     const incarnation = randomBytes(16).toString('hex');
     await cluster.createStream({
       name,
       incarnation,
       replicas: replicas === 0 ? LIMITS.streamReplicasDefault : replicas,
-      away: unreachableIn(cluster.state, { self, isLinked }),
+      away: cluster.unreachableBy(this.view().isLinked),
       ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
       ...(restoredBy === undefined ? {} : { restoredBy }),
     });

@@ -198,7 +198,7 @@ export class MemberSession {
       throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream: join at its leader');
     const { address } = this.options.call;
     const call = { name: JOIN, request: { ...request, address } };
-    const relay = calls.relayed.open(to, caller, call, { isLasting: true });
+    const relay = calls.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
     const leaving = new AbortController();
     // That the way there is gone shows where answers are awaited.
     const send = (said: PassedOnRequest, bytes = 0): Promise<void> | undefined =>

@@ -11,7 +11,7 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import type { HostedGroup } from '../group/index.js';
-import { type ClusterState, isDrained, streamOf } from '../machine/cluster/index.js';
+import { type ClusterState, isDrained, mayName, streamOf } from '../machine/cluster/index.js';
 import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
@@ -54,7 +54,8 @@ export async function takeInMember(view: MembersView, joiner: Member, predecesso
       `${LIMITS.learners} nodes that have joined are still catching up; try again`,
     );
   const index = Math.max(group.tail.index, state.vouchers.at(-1)?.index ?? 0) + 1;
-  return await cluster.takeIn(joiner, view.vouch({ ...joiner, index }), predecessor);
+  const unreachable = cluster.unreachableBy(view.isLinked).filter((actor) => actor !== joiner.actor);
+  return await cluster.takeIn(joiner, view.vouch({ ...joiner, index }), { predecessor, unreachable });
 }
 
 /**
@@ -82,9 +83,9 @@ export async function removeMember(view: MembersView, id: number): Promise<reado
   const cluster = leading(view.cluster, view);
   const member = await findMember(cluster, actor);
   requireQuorumWithout(view, actor);
-  const unreachable = unreachableIn(cluster.state, view);
+  const unreachable = cluster.unreachableBy(view.isLinked);
   requireMovable(cluster.state, unreachable, actor);
-  await cluster.remove({ actor, instance: member.instance }, unreachable);
+  await cluster.remove({ actor, instance: member.instance }, { unreachable });
   return cluster.group.members.committed.voters;
 }
 
@@ -160,28 +161,21 @@ function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
   return view.groups.filter(({ id }) => streamOf(state, id)?.placement === undefined);
 }
 
-/** The other members with which this node is not linked. */
-export function unreachableIn(
-  { members }: ClusterState,
-  { self, isLinked }: Pick<MembersView, 'self' | 'isLinked'>,
-): ActorId[] {
-  return members.filter((member) => member.actor !== self.actor && !isLinked(member)).map(({ actor }) => actor);
-}
-
-/** Only a majority of a stream's replicas can copy it to another member. The member that leaves counts, if it runs. */
+/**
+ * Only a majority of a stream's replicas can copy it to another member, or say that it has moved. The member that
+ * leaves counts, if it runs.
+ */
 function requireMovable({ streams }: ClusterState, unreachable: readonly ActorId[], leaving: ActorId): void {
-  const stuck = streams.filter(({ placement }) => {
-    const { replicas = [] } = placement ?? {};
-    return (
-      replicas.includes(leaving) &&
-      2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length
-    );
+  const stuck = streams.filter((entry) => {
+    if (entry.placement === undefined || !mayName(entry, leaving)) return false;
+    const { replicas } = entry.placement;
+    return 2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length;
   });
   const [first] = stuck;
   if (first === undefined) return;
   throw new FlotillaError(
     'QUORUM_AT_RISK',
-    `stream "${first.name}"${stuck.length > 1 ? ` and ${stuck.length - 1} more` : ''} can't be moved away from actor ` +
+    `stream "${first.name}"${stuck.length > 1 ? ` and ${stuck.length - 1} more` : ''} may still need actor ` +
       `${leaving}: too few replicas can be reached. Nothing was changed: bring them back, or delete the stream`,
   );
 }

@@ -43,7 +43,11 @@ export class Placement {
   constructor(view: () => PlacementView, leader: LeaderCalls) {
     this.view = view;
     const find = async (): Promise<Cluster> => requireCluster(view());
-    this.balance = leader.defineOn(find, { name: 'cluster.balance', action: 'admin', run: balance });
+    this.balance = leader.defineOn(find, {
+      name: 'cluster.balance',
+      action: 'admin',
+      run: (cluster, request) => balance(cluster, request, view()),
+    });
     this.setDrained = leader.defineOn(find, {
       name: 'members.setDrained',
       action: 'admin',
@@ -110,12 +114,17 @@ export class Placement {
   }
 }
 
-async function balance(cluster: Cluster, { dryRun }: BalanceRequest): Promise<readonly StreamMove[]> {
+async function balance(
+  cluster: Cluster,
+  { dryRun }: BalanceRequest,
+  { isLinked }: PlacementView,
+): Promise<readonly StreamMove[]> {
   // The leader may be new, and not know all of the streams yet.
   await cluster.group.confirmReadIndex();
   const before = cluster.state;
-  const moves = movesBetween(before, balanced(before));
+  const unreachable = cluster.unreachableBy(isLinked);
+  const moves = movesBetween(before, balanced(before, unreachable));
   if (dryRun || moves.length === 0) return moves;
-  await cluster.balance();
+  await cluster.balance({ unreachable });
   return movesBetween(before, cluster.state);
 }

@@ -46,7 +46,12 @@ export class StreamCalls {
         caller,
         () => run(caller, request, sink, signal),
         async (to) => {
-          const passedOn = this.calls.open(to, caller, { name, request }, { isLasting: true, signal });
+          const passedOn = this.calls.open(
+            to,
+            caller,
+            { name, request },
+            { isLasting: true, probesOften: true, signal },
+          );
           try {
             await passedOn.receive((part) => sink.send(part as Part));
           } catch (error) {

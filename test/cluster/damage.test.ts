@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { proto } from '../../src/wire/index.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
-import type { ClusterNode, DumpedEvent } from '../support/cluster-node.js';
+import { type ClusterNode, type DumpedEvent, readThrough } from '../support/cluster-node.js';
 import { until } from '../support/until.js';
 
 const ARGS = [
@@ -105,5 +105,36 @@ test(
     two.start();
     await until('node 2 begins anew', () => wrote(two, 'asks the others'));
     await whole(cluster, client, two, 320);
+  }),
+);
+
+test(
+  'a node that has lost a part of its journal in a crash gets all of its streams from the others',
+  withReadyCluster({}, async (cluster, context) => {
+    const node = cluster.node(2);
+    const journal = join(folderOf(cluster, node), 'groups', 'journal');
+    const journalBytes = (): number => statSync(journal, { throwIfNoEntry: false })?.size ?? 0;
+    const streams = Array.from({ length: 12 }, (_, n) => `stream-${n}`);
+    for (const stream of streams) await cluster.client().createStream(stream);
+    const clients = streams.map((stream) => cluster.client({ stream }));
+    let count = 0;
+    await until('a crash has left a journal of several writes', async () => {
+      if (!node.running) await cluster.start();
+      await Promise.all(clients.map((client) => produce(client, 1)));
+      count++;
+      if (journalBytes() > 256 * 1024) await node.kill('SIGKILL');
+      return !node.running && journalBytes() > 256 * 1024;
+    });
+    truncateSync(journal, 1000);
+
+    await cluster.start();
+    assert.match(readFileSync(node.logPath, 'utf8'), /journal is missing or damaged from byte/);
+    const connection = node.connect();
+    context.after(() => connection.close());
+    for (const stream of streams)
+      await until(`the node has all of ${stream} again`, async () => {
+        const events = await readThrough(connection, { stream, consistency: proto.Consistency.LOCAL }).catch(() => []);
+        return events.length === count && node.storedGroups().length === streams.length + 2;
+      });
   }),
 );

@@ -122,7 +122,7 @@ test('a node that takes the seat of the one that it was takes it in each group',
   const successor: Member = { ...memberOf(actorId(lost)), instance: 'f'.repeat(32) };
   cluster.crash(lost, 'refused');
   const before = memberOf(actorId(lost)).instance;
-  const taken = fateOf(clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), before));
+  const taken = fateOf(clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), { predecessor: before }));
   await cluster.advance(1000);
   assert.equal(taken.state, 'resolved');
   for (const found of configurations(cluster, leader, ...rest)) {
@@ -148,7 +148,9 @@ test('a leader of group 0 that leaves does not hand over to a node that has yet 
   cluster.start(lost, successor);
   // Group 0 is left last, so it keeps the former seat while the stream decides nothing.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
-  void clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), memberOf(actorId(lost)).instance);
+  void clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), {
+    predecessor: memberOf(actorId(lost)).instance,
+  });
   await cluster.advance(100);
   fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
   await cluster.advanceUntil('another node leads', 5000, () => clusterOn(cluster, leader).group.role !== 'leader');

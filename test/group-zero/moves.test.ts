@@ -141,7 +141,9 @@ test('a member leaves while another is down, which has the fewest replicas and a
   cluster.crash(4, 'refused');
   await cluster.advance(3000);
   const leader = present(clusterLeader(cluster), 'the cluster is led');
-  const removed = fateOf(leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), [actorId(4)]));
+  const removed = fateOf(
+    leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), { unreachable: [actorId(4)] }),
+  );
   await cluster.advanceUntil('it is removed', WITHIN_MS, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
 });
@@ -155,7 +157,7 @@ test('a stream that has lost its majority with a node keeps its successor out of
   cluster.emptyDisk(3);
   cluster.start(3, successor);
   const voucher = { ...successor, index: 100, by: 'key', signature: 'it' };
-  fateOf(cluster.node(1).cluster.takeIn(successor, voucher, memberOf(actorId(3)).instance));
+  fateOf(cluster.node(1).cluster.takeIn(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
   await cluster.advanceUntil('it votes', WITHIN_MS, () =>
     [CLUSTER_GROUP, GROUP, healthy].every((id) => {
       const { voters = [], members = [] } = cluster.node(1).groups.group(id)?.membership ?? {};

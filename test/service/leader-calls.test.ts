@@ -55,7 +55,10 @@ class Nodes {
       leaderAddress: () => `node${cluster.stream(from).group.leader}:3000`,
       memberAddresses: () => [],
     };
-    const calls = callsOver({ addressOf: () => undefined, open: (to, call) => this.open(from, to, call) }, streams);
+    const calls = callsOver(
+      { addressOf: (actor) => `node${actor}:3000`, open: (to, call) => this.open(from, to, call) },
+      streams,
+    );
     return {
       calls,
       open: calls.leader.define({
@@ -182,8 +185,8 @@ test('without a leader nothing is passed on, and a node passes on only so much a
   assert.ok(Array.isArray(results));
   const refused = results.filter(({ status }) => status === 'rejected');
   assert.deepEqual(
-    refused.map(({ reason }) => reason.code),
-    ['TOO_MANY_REQUESTS'],
+    refused.map(({ reason }) => [reason.code, reason.leader]),
+    [['TOO_MANY_REQUESTS', 'node1:3000']],
   );
   assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), { epoch: undefined }, 'then it does again');
 });

@@ -117,10 +117,26 @@ test('a member leaves with the only replica of a stream while it runs, and not w
   const without: MembersView = { ...view, isLinked: ({ actor }) => actor !== other.actor };
   await assert.rejects(removeMember(without, other.actor), {
     code: 'QUORUM_AT_RISK',
-    message: /^stream "[abc]" can't/,
+    message: /^stream "[abc]" may still need/,
   });
   const groups = [...cluster.node(view.self.actor).groups.all];
   const removed = fateOf(removeMember({ ...view, groups }, view.self.actor));
   await cluster.advanceUntil('the leader has left', 10_000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
+});
+
+test('a removal is refused where a stream that has moved away from the member has no majority to say so', async () => {
+  const { cluster, view, other } = await viewOf((other) => [other]);
+  const { self } = view;
+  const third = [1, 2, 3].map(actorId).filter((actor) => actor !== self.actor && actor !== other.actor);
+  const catalogue = requireCluster(view);
+  for (const name of ['a', 'b'])
+    fateOf(catalogue.createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, away: [self.actor, ...third] }));
+  await cluster.advance(2000);
+  fateOf(catalogue.balance({ unreachable: [self.actor] }));
+  await cluster.advance(2000);
+  // Without its groups the view has no quorum to refuse it for.
+  const refused = fateOf(removeMember({ ...view, groups: [] }, other.actor));
+  await cluster.advance(100);
+  assert.equal(refused.code, 'QUORUM_AT_RISK');
 });

@@ -44,6 +44,12 @@ export interface RestoredStream extends StreamOfGroup {
   readonly isWhole: boolean;
 }
 
+/** What a record says after which the streams are balanced. */
+export interface Balancing {
+  /** The members that the leader was not linked with: they get replicas only where others lack. Absent: none. */
+  readonly unreachable?: readonly ActorId[];
+}
+
 export interface AwayMember extends Seat {
   readonly isAway: boolean;
 }
@@ -60,15 +66,15 @@ export interface TakenIn {
 /** The content of each kind of record. */
 export interface ClusterContents {
   readonly cluster: Founding;
-  readonly member: TakenIn;
+  readonly member: TakenIn & Balancing;
   /** A member has another address than before. */
   readonly 'member-address': Member;
-  /** A member is to be taken out of all configurations. Its replicas go to `unreachable` members last. */
-  readonly 'member-leaving': Seat & { readonly unreachable?: readonly ActorId[] };
+  /** A member is to be taken out of all configurations. */
+  readonly 'member-leaving': Seat & Balancing;
   /** No configuration names it any more. */
   readonly 'member-left': Seat;
   /** A member has been gone for long, or is there again. */
-  readonly 'member-away': AwayMember;
+  readonly 'member-away': AwayMember & Balancing;
   /** A member is to lead nothing, or may lead again. */
   readonly 'member-drained': DrainedMember;
   readonly 'active-version': { readonly version: number };
@@ -79,7 +85,7 @@ export interface ClusterContents {
   /** A stream that was being restored can be used, or there is no such stream any more. */
   readonly 'stream-restored': RestoredStream;
   /** Members get an even share of the streams, and of leading them. */
-  readonly balance: Readonly<Record<string, never>>;
+  readonly balance: Balancing;
   readonly 'api-key': ApiKey;
   readonly 'api-key-secret': NewSecret;
   readonly 'api-key-revoked': AccountName;
@@ -132,15 +138,11 @@ export function clusterCommand<Kind extends ClusterKind>(
   return { kind, actor, payloadBytes: payload.byteLength, eventCount: 0, isUnconditional, content, payload };
 }
 
-export function memberCommand(actor: ActorId, content: TakenIn, predecessor?: string): MemberCommand {
+export function memberCommand(actor: ActorId, content: TakenIn & Balancing, predecessor?: string): MemberCommand {
   const command = clusterCommand('member', actor, content);
   return predecessor === undefined ? command : { ...command, predecessor };
 }
 
-export function leavingCommand(
-  actor: ActorId,
-  seat: Seat,
-  unreachable: readonly ActorId[] = [],
-): CommandOf<'member-leaving'> {
-  return clusterCommand('member-leaving', actor, unreachable.length === 0 ? seat : { ...seat, unreachable });
+export function leavingCommand(actor: ActorId, content: Seat & Balancing): CommandOf<'member-leaving'> {
+  return clusterCommand('member-leaving', actor, content);
 }

@@ -17,6 +17,7 @@ import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
 import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';
 import type {
   AwayMember,
+  Balancing,
   ClusterContents,
   ClusterKind,
   ClusterMember,
@@ -82,17 +83,15 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
     case 'cluster':
       return founded(state, contentOf(kind, payload));
     case 'member':
-      return balanced(takenIn(state, contentOf(kind, payload)));
+      return balancedAfter(takenIn, state, contentOf(kind, payload));
     case 'member-address':
       return moved(state, contentOf(kind, payload));
-    case 'member-leaving': {
-      const { unreachable, ...seat } = contentOf(kind, payload);
-      return balanced(leaving(state, seat), unreachable);
-    }
+    case 'member-leaving':
+      return balancedAfter(leaving, state, contentOf(kind, payload));
     case 'member-left':
       return left(state, contentOf(kind, payload));
     case 'member-away':
-      return balanced(away(state, contentOf(kind, payload)));
+      return balancedAfter(away, state, contentOf(kind, payload));
     case 'member-drained':
       return withLeaders(drained(state, contentOf(kind, payload)));
     case 'active-version':
@@ -104,7 +103,7 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
     case 'stream-restored':
       return restored(state, contentOf(kind, payload));
     case 'balance':
-      return balanced(state);
+      return balanced(state, contentOf(kind, payload).unreachable);
     case 'api-key':
       return { ...state, apiKeys: [...state.apiKeys, contentOf(kind, payload)] };
     case 'api-key-secret':
@@ -131,6 +130,14 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
 
 function contentOf<Kind extends ClusterKind>(kind: Kind, payload: Uint8Array): ClusterContents[Kind] {
   return decodeContent(`a ${kind} record`, payload);
+}
+
+function balancedAfter<Content>(
+  change: (state: ClusterState, content: Content) => ClusterState,
+  state: ClusterState,
+  content: Content & Balancing,
+): ClusterState {
+  return balanced(change(state, content), content.unreachable);
 }
 
 /** Each of a new cluster's first leaders says so. */

@@ -18,6 +18,7 @@ export {
   streamOf,
 } from './catalogue.js';
 export {
+  type Balancing,
   type ClusterCommand,
   type ClusterMember,
   type ClusterState,

@@ -27,15 +27,18 @@ export function placeFor(
 
 /**
  * Gives each stream the replicas that it lacks, as after one of its members has left, and each member its share of the
- * replicas and of leading. No more replicas move than have to. Members that are `unreachable` keep what they have, and
- * get more only where others lack.
+ * replicas and of leading. No more replicas move than have to. Members that are `unreachable` get replicas only where
+ * others lack: a move to one of them would not end, and would hold up the member that it comes from.
  */
 export function balanced(state: ClusterState, unreachable: readonly ActorId[] = []): ClusterState {
   const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
   const takers = [reachable.fit, reachable.there, standing.there];
   const complete = replaced(state, load, (placement) => completed(placement, standing, takers, load));
-  const shares = sharesOf(reachable.fit, load);
+  // A removal is no reason to take from them either: they may have the only replica.
+  const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
+  for (const [actor, share] of shares)
+    if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
   return withLeaders(replaced(complete, load, (placement) => levelled(placement, shares, load)));
 }
 
@@ -155,7 +158,7 @@ function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>,
  * How many replicas each member is to have. One pass over the streams gets there: as long as one member has more than
  * its share and another less, some stream is on the first and not on the second.
  */
-function sharesOf(actors: readonly ActorId[], load: Load): ReadonlyMap<ActorId, number> {
+function sharesOf(actors: readonly ActorId[], load: Load): Map<ActorId, number> {
   const total = actors.reduce((sum, actor) => sum + load.of(actor), 0);
   const least = Math.floor(total / actors.length);
   // Those that have most keep what can't be divided.

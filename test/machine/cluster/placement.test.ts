@@ -8,11 +8,12 @@ import {
   type ClusterState,
   clusterCommand,
   leavingCommand,
+  memberCommand,
   movesBetween,
   streamNamed,
   successorsOf,
 } from '../../../src/machine/cluster/index.js';
-import { applied, apply, LEADER, member, takeIn } from './fixture.js';
+import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
 
 const create = (name: string, replicas = 3): ClusterCommand =>
   clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, away: [] });
@@ -92,6 +93,42 @@ for (const [members, streams] of [
     for (let leaving = 1; leaving < members; leaving++)
       requireFewMoves(machine, leavingCommand(LEADER, member(leaving)), `without ${leaving} members`);
   });
+
+test('a member that is down gets no replica that another can take, whatever has the streams balanced', () => {
+  const unreachable = [actorId(4)];
+  const joiner = member(6);
+  const commands = [
+    memberCommand(LEADER, { member: joiner, voucher: voucher(joiner, 6), unreachable }),
+    leavingCommand(LEADER, { ...member(3), unreachable }),
+    clusterCommand('member-away', LEADER, { ...member(3), isAway: true, unreachable }),
+    clusterCommand('balance', LEADER, { unreachable }),
+  ];
+  for (const command of commands) {
+    const machine = clusterOf(5, 0);
+    const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: unreachable };
+    for (let n = 0; n < 20; n++) apply(machine, clusterCommand('stream', LEADER, { ...stream, name: `stream-${n}` }));
+    apply(machine, command);
+    assert.ok(!placementsIn(machine.state).some(({ replicas }) => replicas.includes(actorId(4))), command.kind);
+    apply(machine, BALANCE);
+    requireEven(machine.state, `${command.kind}, when it is back`);
+  }
+});
+
+test('a removal takes nothing from a member that is down, which may have the only replica', () => {
+  const machine = clusterOf(3, 0);
+  const stream = { incarnation: 'b'.repeat(32), replicas: 1, away: [1, 2].map(actorId) };
+  for (let n = 0; n < 8; n++) apply(machine, clusterCommand('stream', LEADER, { ...stream, name: `stream-${n}` }));
+  apply(machine, leavingCommand(LEADER, { ...member(2), unreachable: [actorId(3)] }));
+  assert.deepEqual(loadsOf(machine.state).replicas, [0, 8]);
+});
+
+test('a node that has joined and is not linked yet gives the next one its share', () => {
+  const machine = clusterOf(3, 100);
+  apply(machine, takeIn(member(4), 4));
+  const next = member(5);
+  apply(machine, memberCommand(LEADER, { member: next, voucher: voucher(next, 5), unreachable: [actorId(4)] }));
+  assert.deepEqual(loadsOf(machine.state).replicas, [60, 60, 60, 60, 60]);
+});
 
 test('whatever members do and streams are deleted, what is balanced is even, and few replicas have moved', () => {
   for (let seed = 1; seed <= 40; seed++) {
