@@ -5,7 +5,7 @@ import { caCommand } from './cluster-ca.js';
 import { recoverCommand } from './cluster-recover.js';
 import { collect } from './command-word.js';
 import { clientCommand, Settings, withClient, withReader } from './options.js';
-import { alignedLines, note, printResult, showsColours, withProgress } from './output.js';
+import { alignedLines, note, printResult, showsColours, sizeText, withProgress } from './output.js';
 
 /** `flotilla cluster …`: the members, and changes of them. */
 export function clusterCommand(): Command {
@@ -171,8 +171,8 @@ function statusCommand(): Command {
 /** The keys are a contract; a node that could not be reached has the role null. */
 function toJson(node: NodeStatus): Record<string, unknown> {
   const { actorId, address, role, term, commitIndex, lastIndex, lag, reachable } = node;
-  const { streams, ledStreams, leaderlessStreams, drained, away } = node;
-  const ofStreams = { streams, ledStreams, leaderlessStreams };
+  const { streams, ledStreams, leaderlessStreams, storedBytes, drained, away } = node;
+  const ofStreams = { streams, ledStreams, leaderlessStreams, storedBytes };
   const state = { reachable, drained, away };
   return { actorId, address, role: role ?? null, term, commitIndex, lastIndex, lag, ...ofStreams, ...state };
 }
@@ -188,6 +188,7 @@ const HEADER = [
   'STREAMS',
   'LED',
   'LEADERLESS',
+  'STORED',
   'REACHABLE',
   'STATE',
 ];
@@ -196,7 +197,8 @@ const HEADER = [
 export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string {
   const rows = nodes.map((node) => {
     const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;
-    const figures = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams].map((figure) =>
+    const stored = sizeText(node.storedBytes);
+    const figures = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams, stored].map((figure) =>
       node.reachable ? String(figure) : '-',
     );
     const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';

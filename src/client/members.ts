@@ -25,6 +25,8 @@ export interface NodeStatus {
   readonly ledStreams: number;
   /** Streams that it has a replica of and knows no leader of. */
   readonly leaderlessStreams: number;
+  /** What its replicas of all streams take on its disk. */
+  readonly storedBytes: number;
   /** It leads nothing, until its drain is ended. */
   readonly drained: boolean;
   /** It has been gone for so long that others got its replicas of streams. */

@@ -1,5 +1,5 @@
 import { LIMITS, type Seat, type Term } from '../base/index.js';
-import { clusterCommand } from '../machine/cluster/index.js';
+import { canReplaceAway, clusterCommand } from '../machine/cluster/index.js';
 import type { Cluster } from './cluster.js';
 import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
@@ -46,7 +46,7 @@ export class AwayReconciler extends LeaderLoop {
     const changed = members.find((member) =>
       member.isAway ? isThere(member) : nowMs - (linkedMs.get(member.instance) ?? nowMs) >= replaceAfterMs,
     );
-    if (changed === undefined) return 'later';
+    if (changed === undefined) return members.some(({ isAway }) => isAway) ? await this.replaceLate() : 'later';
     const { actor, instance, isAway: wasAway = false } = changed;
     const unreachable = cluster.unreachableBy(isLinked);
     await cluster.group.execute(
@@ -56,6 +56,15 @@ export class AwayReconciler extends LeaderLoop {
       { member: actor },
       wasAway ? 'a member is back: it takes its share of the streams' : 'a member is away: others take its replicas',
     );
+    return 'done';
+  }
+
+  /** A stream that had no majority when a member was noted as away has kept its replica there. */
+  private async replaceLate(): Promise<StepOutcome> {
+    const { cluster, isLinked } = this.options;
+    const unreachable = cluster.unreachableBy(isLinked);
+    if (!canReplaceAway(cluster.state, unreachable)) return 'later';
+    await cluster.balance({ unreachable });
     return 'done';
   }
 }

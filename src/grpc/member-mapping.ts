@@ -34,17 +34,17 @@ export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boo
   const [first] = deliveries;
   if (isPacked && first !== undefined && deliveries.every(({ attempt }) => attempt === 1)) {
     const gathered = packGathered(deliveries.map(({ event }) => event));
-    return { response: { $case: 'packed', value: { firstDeliveryId: first.id, gathered } } };
+    return { response: { $case: 'packed', value: { firstDeliveryId: first.id, gathered } }, incarnation: '' };
   }
   const value = deliveries.map(({ id, attempt, event }) => ({ deliveryId: id, attempt, event: eventToProto(event) }));
-  return { response: { $case: 'deliveries', value: { deliveries: value } } };
+  return { response: { $case: 'deliveries', value: { deliveries: value } }, incarnation: '' };
 }
 
 export function settledToProto({
   requestId,
   outcome,
 }: Extract<MemberAnswer, { kind: 'settled' }>): proto.ConsumeResponse {
-  return { response: { $case: 'settled', value: { requestId, outcome: outcomeToProto(outcome) } } };
+  return { response: { $case: 'settled', value: { requestId, outcome: outcomeToProto(outcome) } }, incarnation: '' };
 }
 
 function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Settled['outcome'] {

@@ -171,6 +171,7 @@ const NODE = object({
   streams: COUNT,
   ledStreams: COUNT,
   leaderlessStreams: COUNT,
+  storedBytes: COUNT,
   drained: FLAG,
   away: FLAG,
 });

@@ -157,6 +157,7 @@ function ownStatus({ self, stream, streams, version, cluster }: ClusterView): No
     streams: streams.length,
     ledStreams: streams.filter(({ group }) => group.role === 'leader').length,
     leaderlessStreams: streams.filter(({ group }) => group.leader === undefined).length,
+    storedBytes: streams.reduce((sum, { group }) => sum + group.storedBytes, 0),
   };
 }
 
@@ -185,6 +186,6 @@ function standingIn(cluster: Cluster | undefined, actorId: number): Pick<NodeSta
 
 function unreachable({ actor: actorId, address }: Member): NodeStatus {
   const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
-  const unsaid = { reachable: false, version: '', drained: false, away: false };
+  const unsaid = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
   return { actorId, address, role: 'unknown', ...figures, ...unsaid };
 }

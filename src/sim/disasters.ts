@@ -15,6 +15,10 @@ interface Disaster {
 /** A leader that leads for so long is toppled. */
 const REIGN_MS_MAX = 2000;
 
+/** No disk can be spared while a node is down or the members change, which is often: damage waits for its moment. */
+const DAMAGE_TRIES = 20;
+const DAMAGE_RETRY_MS = 50;
+
 export interface DisastersOptions {
   readonly cluster: Cluster;
   readonly clients: Clients;
@@ -162,9 +166,16 @@ export class Disasters {
    * memberships that may be in force: what is on a majority is then on a host
    * that has not forgotten it.
    */
-  private damageDisk(host: SimulatedHost): void {
+  private damageDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
     const { cluster } = this;
-    if (this.options.operators.broken !== undefined || !this.canSpare(host)) return;
+    if (cluster.calm || this.options.operators.broken !== undefined) return;
+    const host = [drawn, ...cluster.hosts.values()].find(
+      (each) => cluster.hosts.has(each.actor) && this.canSpare(each),
+    );
+    if (host === undefined) {
+      if (tries > 1) cluster.after(DAMAGE_RETRY_MS, () => this.damageDisk(drawn, tries - 1));
+      return;
+    }
     cluster.crash(host, false);
     if (damage(host.disk, cluster.random) !== undefined) {
       cluster.figures.damages++;

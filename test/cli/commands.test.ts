@@ -322,7 +322,8 @@ test('a reader that closes the pipe ends a consume quietly', async () => {
 });
 
 test('cluster status --json is an array with a row per member', async () => {
-  const figures = { term: 3, commitIndex: 9, lastIndex: 10, streams: 12, ledStreams: 4, leaderlessStreams: 1 };
+  const ofStreams = { streams: 12, ledStreams: 4, leaderlessStreams: 1, storedBytes: 5000 };
+  const figures = { term: 3, commitIndex: 9, lastIndex: 10, ...ofStreams };
   node.nodes = [
     { actorId: 1, address: node.address, role: 1, ...figures, reachable: true },
     { actorId: 2, address: '127.0.0.1:9' },

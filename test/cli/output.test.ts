@@ -26,6 +26,7 @@ test('the table of the members is aligned, and has dashes where nothing is known
     streams: 12,
     ledStreams: 4,
     leaderlessStreams: 0,
+    storedBytes: 1536,
     drained: true,
     away: false,
   } satisfies NodeStatus;
@@ -34,9 +35,9 @@ test('the table of the members is aligned, and has dashes where nothing is known
   assert.equal(
     tableOf([up, down], false),
     [
-      'ACTOR  ADDRESS         ROLE    TERM  COMMIT  LAST  LAG  STREAMS  LED  LEADERLESS  REACHABLE  STATE',
-      '1      127.0.0.1:3000  leader  3     1200    1201  0    12       4    0           yes        drained',
-      '65535  b:1             -       -     -       -     -    -        -    -           no         away',
+      'ACTOR  ADDRESS         ROLE    TERM  COMMIT  LAST  LAG  STREAMS  LED  LEADERLESS  STORED   REACHABLE  STATE',
+      '1      127.0.0.1:3000  leader  3     1200    1201  0    12       4    0           1.5 KiB  yes        drained',
+      '65535  b:1             -       -     -       -     -    -        -    -           -        no         away',
       '',
     ].join('\n'),
   );

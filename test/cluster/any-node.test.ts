@@ -43,7 +43,7 @@ test(
 
     const made = await groups.unary('createGroup', { ...named, settings: undefined, start: undefined });
     assert.equal(made.group?.lag, 10);
-    const end: proto.GroupStart = { start: { $case: 'end', value: true } };
+    const end: proto.GroupStart = { start: { $case: 'end', value: true }, incarnation: '' };
     assert.equal((await groups.unary('resetGroup', { ...named, start: end })).group?.lag, 0);
     assert.equal((await groups.unary('getGroup', named)).group?.generation, 2);
     await groups.unary('deleteGroup', named);

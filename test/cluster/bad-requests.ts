@@ -232,10 +232,10 @@ function badGroups(): BadRequest[] {
     ...(code === undefined ? {} : { status: 'FAILED_PRECONDITION', code }),
   });
   const after = (value: string): Partial<proto.CreateGroupRequest> => ({
-    start: { start: { $case: 'afterId', value } },
+    start: { start: { $case: 'afterId', value }, incarnation: '' },
   });
   const since = (value: number): Partial<proto.CreateGroupRequest> => ({
-    start: { start: { $case: 'sinceMs', value } },
+    start: { start: { $case: 'sinceMs', value }, incarnation: '' },
   });
   const settings = { order: 0, ackTimeoutMs: 0, maxDeliveries: 0, backoffMs: 0, backoffMaxMs: 0 };
   const bounds = { filter: undefined, maxInFlight: 0, maxInFlightPerMember: 0 };

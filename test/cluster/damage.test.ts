@@ -6,6 +6,7 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { proto } from '../../src/wire/index.js';
 import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import { type ClusterNode, type DumpedEvent, readThrough } from '../support/cluster-node.js';
+import { flotilla } from '../support/command-process.js';
 import { until } from '../support/until.js';
 
 const ARGS = [
@@ -21,8 +22,8 @@ const ARGS = [
 
 const folderOf = (cluster: Cluster, node: ClusterNode): string => join(cluster.dataDir, `node-${node.actor}`);
 
-function databaseOf(cluster: Cluster, node: ClusterNode, which: 'sealed' | 'open'): string {
-  const segments = join(folderOf(cluster, node), 'groups', '1', 'segments');
+function databaseOf(cluster: Cluster, node: ClusterNode, which: 'sealed' | 'open', group = 1): string {
+  const segments = join(folderOf(cluster, node), 'groups', String(group), 'segments');
   const begun = readdirSync(segments).filter((name) => readdirSync(join(segments, name)).includes('header'));
   const name = begun.sort().at(which === 'open' ? -1 : 0);
   assert.ok(name !== undefined && begun.length > 1, `segments: ${begun}`);
@@ -33,6 +34,12 @@ function recordsFile(database: string): string {
   const name = readdirSync(database).find((file) => /\.(log|ldb)$/.test(file));
   assert.ok(name !== undefined, database);
   return join(database, name);
+}
+
+function flipInTheMiddle(path: string): void {
+  const content = readFileSync(path);
+  content[content.length >> 1] = (content[content.length >> 1] ?? 0) ^ 1;
+  writeFileSync(path, content);
 }
 
 async function produce(client: FlotillaClient, count: number): Promise<void> {
@@ -88,10 +95,7 @@ test(
     await two.kill('SIGTERM');
     const yesterday = join(cluster.dataDir, 'yesterday');
     cpSync(folderOf(cluster, two), yesterday, { recursive: true });
-    const sealed = recordsFile(databaseOf(cluster, two, 'sealed'));
-    const content = readFileSync(sealed);
-    content[content.length >> 1] = (content[content.length >> 1] ?? 0) ^ 1;
-    writeFileSync(sealed, content);
+    flipInTheMiddle(recordsFile(databaseOf(cluster, two, 'sealed')));
     two.start();
     await whole(cluster, client, two, 300);
     await until('the segment was rebuilt', () => wrote(two, 'a damaged segment was rebuilt'));
@@ -136,5 +140,65 @@ test(
         const events = await readThrough(connection, { stream, consistency: proto.Consistency.LOCAL }).catch(() => []);
         return events.length === count && node.storedGroups().length === streams.length + 2;
       });
+  }),
+);
+
+test(
+  'a stream that had no other replica than on a node that began anew is rescued from what was set aside',
+  withReadyCluster({}, async (cluster) => {
+    const run = async (args: readonly string[], input = ''): Promise<string> => {
+      const { code, stdout, stderr } = await cluster.command(cluster.node(1), args, { input });
+      assert.equal(code, 0, stderr);
+      return stdout;
+    };
+    await run(['stream', 'create', 'logs', '--replicas', '1']);
+    const [actor = 0] = (await cluster.client().streams()).find(({ name }) => name === 'logs')?.actorIds ?? [];
+    const node = cluster.node(actor);
+    await produce(cluster.client({ stream: 'logs' }), 3);
+    await node.kill('SIGKILL');
+    rmSync(join(folderOf(cluster, node), 'groups', '1', 'hard-state'));
+    await cluster.start();
+
+    const rescue = join(cluster.dataDir, '..', 'rescue');
+    cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
+    const dumped = await flotilla(['dump', '-d', rescue, '-A', String(actor), '--stream', 'logs']);
+    assert.equal(dumped.code, 0, dumped.stderr);
+    await run(['stream', 'create', 'rescued']);
+    await run(['import', '--stream', 'rescued'], dumped.stdout.slice(dumped.stdout.indexOf('\n') + 1));
+    assert.equal((await run(['export', '--stream', 'rescued'])).trimEnd().split('\n').length, 3);
+  }),
+);
+
+test(
+  'a stream that was created is repaired and trimmed as the first one is, and the status tells its bytes',
+  withReadyCluster({ args: ARGS }, async (cluster) => {
+    await cluster.client().createStream('orders');
+    const client = cluster.client({ stream: 'orders' });
+    const node = cluster.node(2);
+    const storedBytes = async (): Promise<number> => (await node.status())?.storedBytes ?? Number.NaN;
+    const eventsOn = async (holder: ClusterNode): Promise<number> => {
+      const connection = holder.connect();
+      const read = readThrough(connection, { stream: 'orders', consistency: proto.Consistency.LOCAL });
+      return await read
+        .then(
+          ({ length }) => length,
+          () => -1,
+        )
+        .finally(() => connection.close());
+    };
+    for (const count of [100, 200, 300]) {
+      await produce(client, 100);
+      await until('the node has them', async () => (await eventsOn(node)) === count);
+    }
+    await node.kill('SIGTERM');
+    flipInTheMiddle(recordsFile(databaseOf(cluster, node, 'sealed', 2)));
+    await cluster.start();
+    await until('the node has all events again', async () => (await eventsOn(node)) === 300);
+    await until('it says so', () => readFileSync(node.logPath, 'utf8').includes('a damaged segment was rebuilt'));
+
+    const before = await storedBytes();
+    assert.equal((await cluster.command(node, ['stream', 'set', '--stream', 'orders', '--max-events', '10'])).code, 0);
+    await until('ten are left', async () => (await eventsOn(node)) === 10);
+    await until('segments have gone', async () => (await storedBytes()) < before);
   }),
 );

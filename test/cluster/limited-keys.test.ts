@@ -59,7 +59,7 @@ test('an API key for a part of everything', async (context) => {
         security: channelSecurity({ authorities: [ca], apiKey }),
       });
       const call = client.duplex('consume');
-      const join = { stream: 'jobs', group: 'workers', leaderOnly: false, packed: false };
+      const join = { stream: 'jobs', group: 'workers', leaderOnly: false, packed: false, incarnation: '' };
       const append = { stream: '', events: [newEvent({ namespace: '/answer' })], conditions: [] };
       const outcome = new Promise((resolve, reject) => {
         const onResponse = ({ response }: proto.ConsumeResponse): void => {

@@ -176,7 +176,10 @@ async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promis
       const client = new RpcClient(proto.GroupServiceDefinition, holder.address);
       const call = client.duplex('consume');
       void call.send({
-        request: { $case: 'join', value: { stream, group: 'billing', leaderOnly: true, packed: false } },
+        request: {
+          $case: 'join',
+          value: { stream, group: 'billing', leaderOnly: true, packed: false, incarnation: '' },
+        },
         credit: 0,
       });
       const answer = await call[Symbol.asyncIterator]()

@@ -155,6 +155,7 @@ const statusRows = v.array(
     streams: v.literal(1),
     ledStreams: v.picklist([0, 1]),
     leaderlessStreams: v.literal(0),
+    storedBytes: v.pipe(v.number(), v.integer()),
     reachable: v.literal(true),
     drained: v.literal(false),
     away: v.literal(false),

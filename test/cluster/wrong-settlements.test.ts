@@ -25,7 +25,7 @@ async function hear(
   const call = client.duplex('consume');
   const heard: string[] = [];
   void call.send({
-    request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false } },
+    request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false, incarnation: '' } },
     credit: 1,
   });
   try {

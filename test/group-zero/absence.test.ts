@@ -83,6 +83,26 @@ test('a member that is gone for long is replaced, and takes its share when it is
   for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);
 });
 
+test('a stream that has no majority stays where it is, and is copied when it has one again', async () => {
+  const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, replaceAfterMs: REPLACE_AFTER_MS });
+  await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster) !== undefined);
+  const leader = leaderOf(cluster) ?? assert.fail();
+  const [gone = 0, late = 0, , spare = 0] = [1, 2, 3, 4, 5].filter((actor) => actor !== leader.group.self);
+  const away = [leader.group.self, actorId(spare)];
+  await done(cluster, leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, away }));
+  await isInPlace(cluster);
+  cluster.crash(gone, 'refused');
+  await cluster.advance(REPLACE_AFTER_MS / 2);
+  cluster.crash(late, 'refused');
+  await cluster.advanceUntil('one is away', REPLACE_AFTER_MS, () => leader.state.members.some(({ isAway }) => isAway));
+  await cluster.advance(2000);
+  assert.equal(heldBy(cluster, gone), 1);
+
+  cluster.start(late);
+  await cluster.advanceUntil('it is replaced', 5000, () => heldBy(cluster, gone) === 0);
+  await isInPlace(cluster);
+});
+
 test('each leader counts anew for how long a member is gone', async () => {
   const cluster = await begun(REPLACE_AFTER_MS);
   const leader = leaderOf(cluster) ?? assert.fail();

@@ -15,3 +15,9 @@ test('every file of the protocol names its package for Go', () => {
   for (const name of readdirSync(folder))
     assert.match(readFileSync(new URL(name, folder), 'utf8'), /^option go_package = /m, name);
 });
+
+test('no field of the protocol is `optional`, which the protoc of some distributions refuses', () => {
+  const folder = new URL('../../proto/flotilla/v1/', import.meta.url);
+  for (const name of readdirSync(folder))
+    assert.doesNotMatch(readFileSync(new URL(name, folder), 'utf8'), /^\s*optional /m, name);
+});

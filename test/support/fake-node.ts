@@ -390,6 +390,7 @@ const NO_STATUS: proto.NodeStatus = {
   streams: 0,
   ledStreams: 0,
   leaderlessStreams: 0,
+  storedBytes: 0,
   drained: false,
   away: false,
 };

@@ -51,7 +51,7 @@ export class PlainMember {
       const call = this.client.duplex('consume');
       this.call = call;
       const { stream = '', group } = this.options;
-      const join = { stream, group, leaderOnly: false, packed: false };
+      const join = { stream, group, leaderOnly: false, packed: false, incarnation: '' };
       void call.send({ request: { $case: 'join', value: join }, credit: 0 });
       // Nobody has to wait for the answer.
       void call.send({ request: undefined, credit: this.options.credit ?? 100 });

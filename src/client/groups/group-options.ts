@@ -57,12 +57,12 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
 
 /** `incarnation`: of the stream that an id is from, where that is known. */
 export function startOf(start: GroupStart | undefined, incarnation: string): proto.GroupStart {
-  if (start === undefined || start === 'beginning') return { start: undefined };
-  if (start === 'end') return { start: { $case: 'end', value: true } };
+  if (start === undefined || start === 'beginning') return { start: undefined, incarnation };
+  if (start === 'end') return { start: { $case: 'end', value: true }, incarnation };
   checkOptions(start, {}, 'start');
   if ('after' in start)
     return { start: { $case: 'afterId', value: formatEventId(parseEventId(start.after, 'start.after')) }, incarnation };
   const sinceMs = timeOf(start.since, 'start.since');
   if (sinceMs === undefined) throw invalidArgument('start: write beginning, end, { after: ID } or { since: TIME }');
-  return { start: { $case: 'sinceMs', value: sinceMs } };
+  return { start: { $case: 'sinceMs', value: sinceMs }, incarnation };
 }

@@ -48,7 +48,7 @@ export class Membership implements Answers {
       await connected(this.client, this.call, timeoutMs);
       const value = { stream: this.context.stream, packed: true, ...join };
       void this.call.send({ request: { $case: 'join', value }, credit });
-      await this.call.receive(({ response, incarnation = '' }) => {
+      await this.call.receive(({ response, incarnation }) => {
         if (response?.$case === 'joined') {
           this.context.incarnation.meet(incarnation);
           onJoined(incarnation);

@@ -32,4 +32,12 @@ export {
 } from './cluster-commands.js';
 export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
 export { ClusterMachine } from './cluster-machine.js';
-export { balanced, isDrained, movesBetween, type StreamMove, standingOf, successorsOf } from './placement.js';
+export {
+  balanced,
+  canReplaceAway,
+  isDrained,
+  movesBetween,
+  type StreamMove,
+  standingOf,
+  successorsOf,
+} from './placement.js';

@@ -33,13 +33,24 @@ export function placeFor(
 export function balanced(state: ClusterState, unreachable: readonly ActorId[] = []): ClusterState {
   const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
-  const takers = [reachable.fit, reachable.there, standing.there];
-  const complete = replaced(state, load, (placement) => completed(placement, standing, takers, load));
+  const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
   // A removal is no reason to take from them either: they may have the only replica.
   const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
   return withLeaders(replaced(complete, load, (placement) => levelled(placement, shares, load)));
+}
+
+/** Whether {@link balanced} would replace a replica on a member that is away: its stream has a majority again. */
+export function canReplaceAway(state: ClusterState, unreachable: readonly ActorId[]): boolean {
+  const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
+  const away = without(standing.staying, standing.there);
+  const { replicas: load } = loadsIn(state);
+  return state.streams.some(({ placement }) => {
+    const held = away.filter((actor) => placement?.replicas.includes(actor));
+    if (placement === undefined || held.length === 0) return false;
+    return without(held, completed(placement, standing, reachable, load)).length > 0;
+  });
 }
 
 /** No configuration names a member that has left. */
@@ -131,13 +142,13 @@ function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standin
 function completed(
   { replicas, wanted }: Placement,
   { there, staying }: Standing,
-  takers: readonly (readonly ActorId[])[],
+  reachable: Standing,
   load: Load,
 ): readonly ActorId[] {
   const held = replicas.filter((actor) => staying.includes(actor));
-  const reached = held.filter((actor) => there.includes(actor));
-  const isLost = 2 * (held.length - reached.length) >= replicas.length;
-  const next = filled(isLost ? held : reached, wanted, [...takers, held], load);
+  const isLost = 2 * without(held, reachable.there).length >= replicas.length;
+  const kept = isLost ? held : held.filter((actor) => there.includes(actor));
+  const next = filled(kept, wanted, [reachable.fit, reachable.there, there, held], load);
   // The last one stays where it is until somebody can take its place.
   return next.length === 0 ? replicas : next;
 }

@@ -89,14 +89,14 @@ test('a member gets its events by way of a third node when the leader and anothe
         const { leaderOnly } = request.value;
         joins.push(leaderOnly);
         if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
-        void stream.send({ response: { $case: 'joined', value: GROUP } });
+        void stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '' });
         const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
-        return stream.send({ response: { $case: 'deliveries', value: { deliveries } } });
+        return stream.send({ response: { $case: 'deliveries', value: { deliveries } }, incarnation: '' });
       }
       if (request?.$case !== 'settlement') return undefined;
       const { requestId, answers } = request.value;
       done.push(...answers.map(({ deliveryId }) => deliveryId));
-      return stream.send({ response: { $case: 'settled', value: { requestId, outcome: undefined } } });
+      return stream.send({ response: { $case: 'settled', value: { requestId, outcome: undefined } }, incarnation: '' });
     });
   });
   const client = clientOf(context, address, `127.0.0.1:${leaderPort}`, `127.0.0.1:${deadPort}`);
@@ -146,7 +146,7 @@ test('a member that has stayed with one node knows of those that came later', as
     async (stream, call) => {
       call.sendHeaders();
       if (members.length === 0) {
-        await stream.send({ response: { $case: 'joined', value: GROUP } });
+        await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '' });
         await until('the new connection has asked for the members', () => questions > 0);
         members = [later];
         context.mock.timers.tick(10_000);

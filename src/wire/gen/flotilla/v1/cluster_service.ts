@@ -103,6 +103,7 @@ export interface NodeStatus {
   leaderlessStreams: number;
   drained: boolean;
   away: boolean;
+  storedBytes: number;
 }
 
 function createBaseListMembersRequest(): ListMembersRequest {
@@ -1012,6 +1013,7 @@ function createBaseNodeStatus(): NodeStatus {
     leaderlessStreams: 0,
     drained: false,
     away: false,
+    storedBytes: 0,
   };
 }
 
@@ -1058,6 +1060,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.away !== false) {
       writer.uint32(112).bool(message.away);
+    }
+    if (message.storedBytes !== 0) {
+      writer.uint32(120).uint64(message.storedBytes);
     }
     return writer;
   },
@@ -1185,6 +1190,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.away = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.storedBytes = longToNumber(reader.uint64());
             continue;
           }
         }

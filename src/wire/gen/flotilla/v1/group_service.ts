@@ -44,7 +44,7 @@ export interface GroupStart {
     | { $case: "end"; value: boolean }
     | { $case: "sinceMs"; value: number }
     | undefined;
-  incarnation?: string | undefined;
+  incarnation: string;
 }
 
 export interface SetGroupRequest {
@@ -164,7 +164,7 @@ export interface JoinGroup {
   group: string;
   leaderOnly: boolean;
   packed: boolean;
-  incarnation?: string | undefined;
+  incarnation: string;
 }
 
 export interface Settlement {
@@ -193,7 +193,7 @@ export interface ConsumeResponse {
     | { $case: "settled"; value: Settled }
     | { $case: "packed"; value: PackedDeliveries }
     | undefined;
-  incarnation?: string | undefined;
+  incarnation: string;
 }
 
 export interface PackedDeliveries {
@@ -474,7 +474,7 @@ export const CreateGroupResponse: MessageFns<CreateGroupResponse> = {
 };
 
 function createBaseGroupStart(): GroupStart {
-  return { start: undefined, incarnation: undefined };
+  return { start: undefined, incarnation: "" };
 }
 
 export const GroupStart: MessageFns<GroupStart> = {
@@ -490,7 +490,7 @@ export const GroupStart: MessageFns<GroupStart> = {
         writer.uint32(24).int64(message.start.value);
         break;
     }
-    if (message.incarnation !== undefined) {
+    if (message.incarnation !== "") {
       writer.uint32(34).string(message.incarnation);
     }
     return writer;
@@ -1851,7 +1851,7 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
 };
 
 function createBaseJoinGroup(): JoinGroup {
-  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: undefined };
+  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: "" };
 }
 
 export const JoinGroup: MessageFns<JoinGroup> = {
@@ -1868,7 +1868,7 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     if (message.packed !== false) {
       writer.uint32(32).bool(message.packed);
     }
-    if (message.incarnation !== undefined) {
+    if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
     }
     return writer;
@@ -2158,7 +2158,7 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined, incarnation: undefined };
+  return { response: undefined, incarnation: "" };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -2177,7 +2177,7 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
         PackedDeliveries.encode(message.response.value, writer.uint32(34).fork()).join();
         break;
     }
-    if (message.incarnation !== undefined) {
+    if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
     }
     return writer;
