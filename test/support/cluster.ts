@@ -27,6 +27,7 @@ export interface ClusterOptions {
 
 /** Nodes as real processes on loopback, with one data directory for all of them, in a temporary folder. */
 export class Cluster {
+  private static readonly open = new Set<Cluster>();
   readonly nodes: readonly ClusterNode[];
   readonly dataDir: string;
   private readonly folder: string;
@@ -38,6 +39,7 @@ export class Cluster {
     this.proxies = proxies;
     this.dataDir = join(folder, 'data');
     this.nodes = nodes;
+    Cluster.open.add(this);
   }
 
   /** Chooses ports and directories; starts nothing. */
@@ -172,7 +174,9 @@ export class Cluster {
 
   /** Ends everything, at once, and leaves nothing behind. */
   async close(): Promise<void> {
-    await killCommands();
+    Cluster.open.delete(this);
+    // Those of a test that runs beside this one must go on.
+    if (Cluster.open.size === 0) await killCommands();
     await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
     await Promise.all(this.clients.map((client) => client.close()));
     await this.proxies?.close();
