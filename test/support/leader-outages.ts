@@ -62,6 +62,11 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
   },
 };
 
+interface Durations {
+  readonly lastsMs: number;
+  readonly afterwardsMs?: number;
+}
+
 /** By client, then by kind of call: milliseconds. */
 export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
 
@@ -70,14 +75,24 @@ export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
  * `afterwardsMs` after that. One client follows the leader; the others stay with the node that they begin with, as long
  * as that answers.
  */
-export async function gapsDuring(
-  cluster: Cluster,
-  { begin, end, isCut }: LeaderOutage,
-  { lastsMs, afterwardsMs = 0 }: { readonly lastsMs: number; readonly afterwardsMs?: number },
-): Promise<Gaps> {
+export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, durations: Durations): Promise<Gaps> {
   const proxies = new Map<ClusterNode, LinkProxy>();
   for (const node of cluster.nodes) proxies.set(node, await LinkProxy.to(node.port));
-  if (isCut === true) dialThrough(proxies);
+  if (outage.isCut === true) dialThrough(proxies);
+  try {
+    return await measured(cluster, proxies, outage, durations);
+  } finally {
+    // One that listens would keep the process of a failed test alive.
+    for (const proxy of proxies.values()) await proxy.close();
+  }
+}
+
+async function measured(
+  cluster: Cluster,
+  proxies: ReadonlyMap<ClusterNode, LinkProxy>,
+  { begin, end }: LeaderOutage,
+  { lastsMs, afterwardsMs = 0 }: Durations,
+): Promise<Gaps> {
   const leader = await cluster.leader();
   const others = cluster.nodes.filter((node) => node !== leader);
   const [follower = leader] = others;
@@ -108,7 +123,6 @@ export async function gapsDuring(
   }
   await Promise.all(each.map((gaps) => gaps.moving()));
   await Promise.all(each.map((gaps) => gaps.stop()));
-  for (const proxy of proxies.values()) await proxy.close();
   return found;
 }
 
