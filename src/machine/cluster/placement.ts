@@ -38,7 +38,9 @@ export function balanced(state: ClusterState, unreachable: readonly ActorId[] = 
   const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
-  return withLeaders(replaced(complete, load, (placement) => levelled(placement, shares, load)));
+  const level = (placement: Placement): readonly ActorId[] =>
+    isLost(placement, standing, reachable) ? placement.replicas : levelled(placement, shares, load);
+  return withLeaders(replaced(complete, load, level));
 }
 
 /** Whether {@link balanced} would replace a replica on a member that is away: its stream has a majority again. */
@@ -139,18 +141,23 @@ function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standin
  * A replica on a member that is away is given up where another member can take its place, and where there is a majority
  * that can copy it.
  */
-function completed(
-  { replicas, wanted }: Placement,
-  { there, staying }: Standing,
-  reachable: Standing,
-  load: Load,
-): readonly ActorId[] {
+function completed(placement: Placement, standing: Standing, reachable: Standing, load: Load): readonly ActorId[] {
+  const { replicas, wanted } = placement;
+  const { there, staying } = standing;
   const held = replicas.filter((actor) => staying.includes(actor));
-  const isLost = 2 * without(held, reachable.there).length >= replicas.length;
-  const kept = isLost ? held : held.filter((actor) => there.includes(actor));
+  const kept = isLost(placement, standing, reachable) ? held : held.filter((actor) => there.includes(actor));
   const next = filled(kept, wanted, [reachable.fit, reachable.there, there, held], load);
   // The last one stays where it is until somebody can take its place.
   return next.length === 0 ? replicas : next;
+}
+
+/** Whether a stream has no majority that could copy it. */
+function isLost({ replicas, former = [] }: Placement, { there, staying }: Standing, reachable: Standing): boolean {
+  const held = replicas.filter((actor) => staying.includes(actor));
+  const [away, down] = [without(held, there), without(held, reachable.there)];
+  // A move may not have begun: the members that it comes from vote then, and not those that are down.
+  const standIns = former.filter((actor) => reachable.there.includes(actor));
+  return 2 * Math.max(away.length, down.length - standIns.length) >= replicas.length;
 }
 
 /** Members that have more than their share give to those that have less. */

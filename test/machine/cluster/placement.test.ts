@@ -122,6 +122,23 @@ test('a removal takes nothing from a member that is down, which may have the onl
   assert.deepEqual(loadsOf(machine.state).replicas, [0, 8]);
 });
 
+test('streams without a majority stay where they are, also where their members have more than their share', () => {
+  const machine = clusterOf(5, 0);
+  const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: [4, 5].map(actorId) };
+  for (const name of ['a', 'b']) apply(machine, clusterCommand('stream', LEADER, { ...stream, name }));
+  apply(machine, clusterCommand('member-away', LEADER, { ...member(2), isAway: true, unreachable: [actorId(3)] }));
+  for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
+});
+
+test('streams come back from two members that have joined, and died before they had them', () => {
+  const machine = clusterOf(3, 20);
+  for (const actor of [4, 5]) apply(machine, takeIn(member(actor), actor));
+  const unreachable = [4, 5].map(actorId);
+  for (const actor of [4, 5])
+    apply(machine, clusterCommand('member-away', LEADER, { ...member(actor), isAway: true, unreachable }));
+  for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
+});
+
 test('a node that has joined and is not linked yet gives the next one its share', () => {
   const machine = clusterOf(3, 100);
   apply(machine, takeIn(member(4), 4));
