@@ -379,6 +379,9 @@ export class SegmentedLog {
         return await this.removals.beside(action);
       } catch (error) {
         if (!(error instanceof SegmentDamage)) throw error;
+        // It was about to be removed or replaced, which has failed: the node stops, and nothing is damaged.
+        if (error.segment.isRetired && this.segments.includes(error.segment))
+          throw new FlotillaError('SHUTTING_DOWN', 'the storage has failed', { cause: error });
         await this.repairs.mend(error);
       }
     }

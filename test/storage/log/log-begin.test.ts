@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
-import { logIndex, term } from '../../../src/base/index.js';
+import { logIndex, seededRandom, term } from '../../../src/base/index.js';
 import type { PersistRequest } from '../../../src/group/index.js';
 import type { LevelStorage } from '../../../src/storage/index.js';
 import { type Checkpoint, type LogTail, tailAfter } from '../../../src/wire/index.js';
@@ -23,6 +23,7 @@ import {
   segmentsPath,
   stateAfter,
 } from '../fixture.js';
+import { SimulatedNode } from './simulated-node.js';
 
 const SEGMENT_BYTES = 8 * 1024;
 const cutThrough = (index: number): PersistRequest[] => [{ group: GROUP, records: [], cutThrough: logIndex(index) }];
@@ -125,6 +126,18 @@ test('a snapshot that is interrupted anywhere leaves the old log or the new', as
     return begin.index;
   });
   assert.deepEqual([...new Set(begins)], [0, 200]);
+});
+
+test('a reader hears of no damage where a snapshot has failed to take the place of the log', async () => {
+  const node = new SimulatedNode(seededRandom(1));
+  await node.until(node.start().then(() => node.create(GROUP)));
+  await node.until(node.write(GROUP, new RecordChain().addMany(5)));
+  const rename = node.disk.rename.bind(node.disk);
+  node.disk.rename = (from, to) => (from.endsWith('/segments') ? Promise.reject(new Error('EIO')) : rename(from, to));
+  const later = laterHistory();
+  const log = node.storage.group(GROUP);
+  await assert.rejects(node.until(node.storage.persist(install(later.snapshot, later.chain))));
+  await assert.rejects(node.until(log.read(logIndex(1), logIndex(5), 1000)), { code: 'SHUTTING_DOWN' });
 });
 
 test('the marker of another log removes nothing', async (t) => {
