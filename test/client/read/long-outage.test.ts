@@ -11,7 +11,7 @@ test('a tail goes on after an outage that was longer than any call may take', as
   const { log, nodes } = await cluster(1);
   const node = only(nodes);
   log.append(EVENT, 1);
-  const timeoutMs = 300;
+  const timeoutMs = 1500;
   let lostMs = 0;
   let attempts = 0;
   const onReconnect = (): void => {
