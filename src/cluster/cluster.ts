@@ -20,7 +20,6 @@ import {
   type ClusterState,
   clusterCommand,
   type DrainedMember,
-  leavingCommand,
   memberCommand,
   type NewPassword,
   type NewSecret,
@@ -102,7 +101,7 @@ export class Cluster {
    * as `Group.execute` does.
    */
   async remove(seat: Seat, balancing: Balancing = {}): Promise<void> {
-    await this.group.execute(leavingCommand(this.group.self, { ...seat, ...balancing }));
+    await this.group.execute(clusterCommand('member-leaving', this.group.self, { ...seat, ...balancing }));
     const late = new AbortController();
     const timer = this.clock.after(LIMITS.memberChangeMs, () => late.abort());
     try {

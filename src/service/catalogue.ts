@@ -292,7 +292,7 @@ export class Catalogue {
       name,
       incarnation,
       replicas: replicas === 0 ? LIMITS.streamReplicasDefault : replicas,
-      away: cluster.unreachableBy(this.view().isLinked),
+      unreachable: cluster.unreachableBy(this.view().isLinked),
       ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
       ...(restoredBy === undefined ? {} : { restoredBy }),
     });

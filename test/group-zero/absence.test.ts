@@ -21,7 +21,7 @@ async function begun(replaceAfterMs?: number): Promise<TestCluster> {
   for (let made = 0; made < STREAMS; made++)
     await done(
       cluster,
-      leaderOf(cluster)?.createStream({ name: `s${made}`, incarnation: 'b'.repeat(32), replicas: 3, away: [] }),
+      leaderOf(cluster)?.createStream({ name: `s${made}`, incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] }),
     );
   await isInPlace(cluster);
   for (const { group, placement } of placedIn(cluster))
@@ -88,8 +88,8 @@ test('a stream that has no majority stays where it is, and is copied when it has
   await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? assert.fail();
   const [gone = 0, late = 0, , spare = 0] = [1, 2, 3, 4, 5].filter((actor) => actor !== leader.group.self);
-  const away = [leader.group.self, actorId(spare)];
-  await done(cluster, leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, away }));
+  const unreachable = [leader.group.self, actorId(spare)];
+  await done(cluster, leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, unreachable }));
   await isInPlace(cluster);
   cluster.crash(gone, 'refused');
   await cluster.advance(REPLACE_AFTER_MS / 2);

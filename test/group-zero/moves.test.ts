@@ -24,7 +24,9 @@ async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster
   });
   const leader = cluster.node(5).cluster;
   await cluster.advanceUntil('the cluster is founded', WITHIN_MS, () => leader.state.clusterId !== '', 5);
-  fateOf(leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, away: [], ...created }));
+  fateOf(
+    leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, unreachable: [], ...created }),
+  );
   await cluster.advanceUntil('the stream is made', WITHIN_MS, () => has(cluster, 1));
   return cluster;
 }
@@ -97,10 +99,10 @@ const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
   [...nodes.values()].map(({ cluster }) => cluster).find(({ group }) => group.role === 'leader');
 
 /** Makes a stream on members that are not `away`, and resolves with its group once that has committed an event. */
-async function create(cluster: TestCluster, name: string, replicas: number, away: number[]): Promise<GroupId> {
+async function create(cluster: TestCluster, name: string, replicas: number, unreachable: number[]): Promise<GroupId> {
   await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
   const leader = present(clusterLeader(cluster), 'it is led');
-  fateOf(leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, away: away.map(actorId) }));
+  fateOf(leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, unreachable: unreachable.map(actorId) }));
   await cluster.advance(2000);
   const { group, placement } = present(leader.streamNamed(name), 'it is made');
   const appended = fateOf(cluster.stream(placement?.leader ?? 0, group).submit(batch()));

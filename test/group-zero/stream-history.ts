@@ -141,7 +141,7 @@ export class StreamHistory {
 
   private create(name: string): void {
     this.leader
-      ?.createStream({ name, incarnation: 'b'.repeat(32), replicas: REPLICAS, away: [] })
+      ?.createStream({ name, incarnation: 'b'.repeat(32), replicas: REPLICAS, unreachable: [] })
       .then(() => this.counts.created++, mayBeRefused);
   }
 

@@ -53,7 +53,7 @@ class Run {
 
   private create(): void {
     const name = `stream-${this.names++ % 5}`;
-    const created = { name, incarnation: 'b'.repeat(32), replicas: 3, away: [] };
+    const created = { name, incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] };
     this.count('made', this.leader?.createStream(created));
   }
 
@@ -123,7 +123,7 @@ test('a stream that is made for one writer takes events of nobody else, from its
     name: 'ledger',
     incarnation: 'b'.repeat(32),
     replicas: 3,
-    away: [],
+    unreachable: [],
     initialSettings: { validation },
   };
   const making = leader.createStream(created);

@@ -112,7 +112,7 @@ test('a member is asked of the leader of group 0 only', async () => {
 test('a member leaves with the only replica of a stream while it runs, and not while it is away', async () => {
   const { cluster, view, other } = await viewOf((other, third) => [other, third]);
   for (const name of ['a', 'b', 'c'])
-    fateOf(requireCluster(view).createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, away: [] }));
+    fateOf(requireCluster(view).createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, unreachable: [] }));
   await cluster.advance(2000);
   const without: MembersView = { ...view, isLinked: ({ actor }) => actor !== other.actor };
   await assert.rejects(removeMember(without, other.actor), {
@@ -131,7 +131,9 @@ test('a removal is refused where a stream that has moved away from the member ha
   const third = [1, 2, 3].map(actorId).filter((actor) => actor !== self.actor && actor !== other.actor);
   const catalogue = requireCluster(view);
   for (const name of ['a', 'b'])
-    fateOf(catalogue.createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, away: [self.actor, ...third] }));
+    fateOf(
+      catalogue.createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, unreachable: [self.actor, ...third] }),
+    );
   await cluster.advance(2000);
   fateOf(catalogue.balance({ unreachable: [self.actor] }));
   await cluster.advance(2000);

@@ -39,7 +39,7 @@ export interface Placement {
 export interface NewStream extends Pick<CatalogueEntry, 'name' | 'incarnation' | 'initialSettings' | 'restoredBy'> {
   readonly replicas: number;
   /** Members that could not be reached: they get a replica only where there is nobody else. */
-  readonly away: readonly ActorId[];
+  readonly unreachable: readonly ActorId[];
 }
 
 interface Catalogue {

@@ -142,7 +142,3 @@ export function memberCommand(actor: ActorId, content: TakenIn & Balancing, pred
   const command = clusterCommand('member', actor, content);
   return predecessor === undefined ? command : { ...command, predecessor };
 }
-
-export function leavingCommand(actor: ActorId, content: Seat & Balancing): CommandOf<'member-leaving'> {
-  return clusterCommand('member-leaving', actor, content);
-}

@@ -25,7 +25,6 @@ export {
   clusterCommand,
   type DrainedMember,
   type Founding,
-  leavingCommand,
   type MemberCommand,
   memberCommand,
   type RestoredStream,

@@ -10,17 +10,17 @@ import type { ClusterMember, ClusterState } from './cluster-commands.js';
 type Placed = Pick<ClusterState, 'members' | 'streams'>;
 
 /**
- * Gives a new stream to the members with the fewest replicas; to those `away` or drained only where others lack.
+ * Gives a new stream to the members with the fewest replicas; to those `unreachable` or drained only where others lack.
  * `first`: the member that has it already, and leads it.
  */
 export function placeFor(
   state: Placed,
   wanted: number,
-  away: readonly ActorId[],
+  unreachable: readonly ActorId[],
   first?: ActorId,
 ): Omit<Placement, 'founders'> {
   const { replicas: load, leaders } = loadsIn(state);
-  const { fit, there, staying } = standingOf(state.members, away);
+  const { fit, there, staying } = standingOf(state.members, unreachable);
   const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, there, staying], load));
   return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, there })), later: [] };
 }
@@ -123,9 +123,9 @@ export interface Standing {
   readonly staying: readonly ActorId[];
 }
 
-export function standingOf(members: readonly ClusterMember[], away: readonly ActorId[] = []): Standing {
+export function standingOf(members: readonly ClusterMember[], unreachable: readonly ActorId[] = []): Standing {
   const staying = members.filter(({ isLeaving }) => isLeaving !== true);
-  const there = staying.filter(({ actor, isAway }) => isAway !== true && !away.includes(actor));
+  const there = staying.filter(({ actor, isAway }) => isAway !== true && !unreachable.includes(actor));
   const fit = there.filter(({ isDrained }) => isDrained !== true);
   const actorsOf = (some: readonly ClusterMember[]): ActorId[] => some.map(({ actor }) => actor);
   return { fit: actorsOf(fit), there: actorsOf(there), staying: actorsOf(staying) };

@@ -8,7 +8,6 @@ import {
   type ClusterState,
   clusterCommand,
   isHeldBy,
-  leavingCommand,
   streamNamed,
   streamOf,
 } from '../../../src/machine/cluster/index.js';
@@ -23,8 +22,13 @@ const foundedBy = (...actors: number[]): ClusterCommand =>
     streams: [DEFAULT],
   });
 
-const create = (name: string, replicas = 3, ...away: number[]): ClusterCommand =>
-  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, away: away.map(actorId) });
+const create = (name: string, replicas = 3, ...unreachable: number[]): ClusterCommand =>
+  clusterCommand('stream', LEADER, {
+    name,
+    incarnation: 'b'.repeat(32),
+    replicas,
+    unreachable: unreachable.map(actorId),
+  });
 
 const remove = (group: number): ClusterCommand => clusterCommand('stream-deleted', LEADER, { group: groupId(group) });
 
@@ -110,7 +114,7 @@ test('members that join take their share, of which nothing moves that could stay
       assert.ok(leaders <= 1.3 * (100 / actor), `${leaders} of 100 leaders among ${actor}`);
     }
   }
-  for (const leaving of [1, 4, 6, 2]) apply(machine, leavingCommand(LEADER, member(leaving)));
+  for (const leaving of [1, 4, 6, 2]) apply(machine, clusterCommand('member-leaving', LEADER, member(leaving)));
   assert.deepEqual(
     loadsIn(machine.state, 3, 5, 7).map(([replicas]) => replicas),
     [100, 100, 100],
@@ -119,18 +123,23 @@ test('members that join take their share, of which nothing moves that could stay
 });
 
 test('a founder from which a stream has moved away comes back as one that learns the members from the log', () => {
-  const machine = applied(foundedBy(1, 2, 3, 4), create('a'), leavingCommand(LEADER, member(1)));
+  const machine = applied(foundedBy(1, 2, 3, 4), create('a'), clusterCommand('member-leaving', LEADER, member(1)));
   assert.deepEqual(streamNamed(machine.state, 'a')?.placement?.later, [4]);
   apply(machine, takeIn(member(1), 5, member(1).instance));
-  apply(machine, leavingCommand(LEADER, member(2)));
+  apply(machine, clusterCommand('member-leaving', LEADER, member(2)));
   const { replicas, founders, later } = streamNamed(machine.state, 'a')?.placement ?? assert.fail();
   assert.deepEqual([replicas, founders.map(({ actor }) => actor), later], [[3, 4], [1, 2, 3], [4]]);
 });
 
 test('what a member that leaves has goes to others, and stays where it is while there are none', () => {
-  const machine = applied(foundedBy(1, 2, 3, 4), create('a'), create('b', 1), leavingCommand(LEADER, member(1)));
+  const machine = applied(
+    foundedBy(1, 2, 3, 4),
+    create('a'),
+    create('b', 1),
+    clusterCommand('member-leaving', LEADER, member(1)),
+  );
   assert.deepEqual(placesIn(machine.state), [[2, 3, 4], [4]]);
-  for (const actor of [2, 3, 4]) apply(machine, leavingCommand(LEADER, member(actor)));
+  for (const actor of [2, 3, 4]) apply(machine, clusterCommand('member-leaving', LEADER, member(actor)));
   assert.deepEqual(placesIn(machine.state), [[4], [4]], 'the last one stays');
   apply(machine, takeIn(member(5), 9));
   assert.deepEqual(placesIn(machine.state), [[5], [5]]);
@@ -148,7 +157,7 @@ test('a stream that is restored has its first replica where it is filled, and is
       name,
       incarnation: 'b'.repeat(32),
       replicas: 2,
-      away: [],
+      unreachable: [],
       restoredBy: actorId(actor),
     });
   const end = (group: number, isWhole: boolean): ClusterCommand =>

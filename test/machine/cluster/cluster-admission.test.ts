@@ -6,7 +6,6 @@ import {
   type ClusterCommand,
   type ClusterMachine,
   clusterCommand,
-  leavingCommand,
 } from '../../../src/machine/cluster/index.js';
 import { applied, LEADER, member, takeIn } from './fixture.js';
 
@@ -38,11 +37,11 @@ test('vouchers ascend: one that was signed before another was applied is signed 
 });
 
 test('only a member can leave, and one has to stay', () => {
-  assert.equal(decided(leavingCommand(LEADER, member(3))), 'INVALID_ARGUMENT');
-  assert.equal(decided(leavingCommand(LEADER, member(2, 'f'.repeat(32)))), 'INVALID_ARGUMENT');
-  assert.equal(decided(leavingCommand(LEADER, member(2))), 'append');
-  const twoLeaves = founded(leavingCommand(LEADER, member(2)));
-  assert.equal(decided(leavingCommand(LEADER, member(1)), twoLeaves), 'MEMBERSHIP_CHANGING');
+  assert.equal(decided(clusterCommand('member-leaving', LEADER, member(3))), 'INVALID_ARGUMENT');
+  assert.equal(decided(clusterCommand('member-leaving', LEADER, member(2, 'f'.repeat(32)))), 'INVALID_ARGUMENT');
+  assert.equal(decided(clusterCommand('member-leaving', LEADER, member(2))), 'append');
+  const twoLeaves = founded(clusterCommand('member-leaving', LEADER, member(2)));
+  assert.equal(decided(clusterCommand('member-leaving', LEADER, member(1)), twoLeaves), 'MEMBERSHIP_CHANGING');
 });
 
 test('what was appended before takes effect before the next is decided', () => {
@@ -51,11 +50,14 @@ test('what was appended before takes effect before the next is decided', () => {
   const first = takeIn(member(3), 4);
   assert.equal(admission.decide(first, machine).kind, 'append');
   admission.appended(first, { index: logIndex(2), firstCounter: counter(1) });
-  assert.deepEqual(admission.decide(leavingCommand(LEADER, member(3)), machine), { kind: 'wait', index: 2 });
+  assert.deepEqual(admission.decide(clusterCommand('member-leaving', LEADER, member(3)), machine), {
+    kind: 'wait',
+    index: 2,
+  });
   admission.applied(logIndex(1));
-  assert.equal(admission.decide(leavingCommand(LEADER, member(3)), machine).kind, 'wait');
+  assert.equal(admission.decide(clusterCommand('member-leaving', LEADER, member(3)), machine).kind, 'wait');
   admission.applied(logIndex(2));
-  assert.equal(admission.decide(leavingCommand(LEADER, member(2)), machine).kind, 'append');
+  assert.equal(admission.decide(clusterCommand('member-leaving', LEADER, member(2)), machine).kind, 'append');
 });
 
 test('a password replaces the one that was shown, or whichever there is', () => {
@@ -72,7 +74,7 @@ test('a password replaces the one that was shown, or whichever there is', () => 
 
 test('a stream gets a name that is free in any letter case, and only as many as there may be', () => {
   const stream = (name: string): ClusterCommand =>
-    clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas: 3, away: [] });
+    clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] });
   const machine = founded(stream('Orders'));
   assert.equal(decided(stream('other'), machine), 'append');
   assert.equal(decided(stream('oRDERS'), machine), 'ALREADY_EXISTS');
@@ -88,7 +90,7 @@ test('a stream gets a name that is free in any letter case, and only as many as 
 test('only a stream that is being restored can be finished, or given up', () => {
   const end = (group: number, isWhole: boolean): ClusterCommand =>
     clusterCommand('stream-restored', LEADER, { group: groupId(group), isWhole });
-  const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: [] };
+  const stream = { incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] };
   const machine = founded(
     clusterCommand('stream', LEADER, { ...stream, name: 'a' }),
     clusterCommand('stream', LEADER, { ...stream, name: 'b', restoredBy: LEADER }),
@@ -107,7 +109,7 @@ test('a stream that is there can be deleted, but for the one that belongs to the
   const streams = [{ name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) }];
   const machine = applied(
     clusterCommand('cluster', LEADER, { clusterId: 'c'.repeat(32), members: [member(1)], streams }),
-    clusterCommand('stream', LEADER, { name: 'a', incarnation: 'b'.repeat(32), replicas: 3, away: [] }),
+    clusterCommand('stream', LEADER, { name: 'a', incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] }),
   );
   assert.equal(decided(deletion(2), machine), 'append');
   assert.equal(decided(deletion(1), machine), 'INVALID_ARGUMENT');
@@ -120,10 +122,10 @@ test('a node that is being removed can give up a restore, and not finish it', ()
       name: 'a',
       incarnation: 'b'.repeat(32),
       replicas: 3,
-      away: [],
+      unreachable: [],
       restoredBy: LEADER,
     }),
-    leavingCommand(LEADER, member(LEADER)),
+    clusterCommand('member-leaving', LEADER, member(LEADER)),
   );
   const { group } = machine.state.streams.at(-1) ?? assert.fail();
   const end = (isWhole: boolean): ClusterCommand => clusterCommand('stream-restored', LEADER, { group, isWhole });

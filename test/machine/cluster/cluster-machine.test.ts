@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, groupId, logIndex, term } from '../../../src/base/index.js';
-import { ClusterMachine, clusterCommand, leavingCommand } from '../../../src/machine/cluster/index.js';
+import { ClusterMachine, clusterCommand } from '../../../src/machine/cluster/index.js';
 import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
 
 const CLUSTER = 'c'.repeat(32);
@@ -43,7 +43,7 @@ test('a node that is taken in takes the place of the one that had its actor id, 
 test('a member leaves in two steps, and nothing is said of a node that is none', () => {
   const machine = applied(FOUNDING, clusterCommand('member-left', LEADER, member(2)));
   assert.deepEqual(actorsOf(machine), [1, 2], 'it was not leaving');
-  apply(machine, leavingCommand(LEADER, member(2)));
+  apply(machine, clusterCommand('member-leaving', LEADER, member(2)));
   assert.deepEqual(machine.state.members[1], { ...member(2), isLeaving: true });
   apply(machine, clusterCommand('member-address', LEADER, { ...member(2), address: 'elsewhere:1' }));
   assert.deepEqual(machine.state.members[1], { ...member(2), address: 'elsewhere:1', isLeaving: true });
@@ -65,7 +65,7 @@ test('a decoded state is the same, and goes on in the same way', () => {
   const machine = applied(FOUNDING, takeIn({ ...member(3), address: 'nœud3:3000' }, 5));
   const decoded = ClusterMachine.decode(machine.encode());
   assert.deepEqual(decoded.state, machine.state);
-  for (const each of [machine, decoded]) apply(each, leavingCommand(LEADER, member(1)));
+  for (const each of [machine, decoded]) apply(each, clusterCommand('member-leaving', LEADER, member(1)));
   assert.deepEqual(decoded.encode(), machine.encode());
   assert.equal(decoded.appliedIndex, 3);
 });

@@ -7,7 +7,6 @@ import {
   type ClusterMachine,
   type ClusterState,
   clusterCommand,
-  leavingCommand,
   memberCommand,
   movesBetween,
   streamNamed,
@@ -16,7 +15,7 @@ import {
 import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
 
 const create = (name: string, replicas = 3): ClusterCommand =>
-  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, away: [] });
+  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, unreachable: [] });
 
 const away = (actor: number, isAway = true): ClusterCommand => {
   const { instance } = member(actor);
@@ -91,7 +90,7 @@ for (const [members, streams] of [
     for (let joining = 2; joining <= members; joining++)
       requireFewMoves(machine, takeIn(member(joining), joining), `with ${joining} members`);
     for (let leaving = 1; leaving < members; leaving++)
-      requireFewMoves(machine, leavingCommand(LEADER, member(leaving)), `without ${leaving} members`);
+      requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(leaving)), `without ${leaving} members`);
   });
 
 test('a member that is down gets no replica that another can take, whatever has the streams balanced', () => {
@@ -99,13 +98,13 @@ test('a member that is down gets no replica that another can take, whatever has 
   const joiner = member(6);
   const commands = [
     memberCommand(LEADER, { member: joiner, voucher: voucher(joiner, 6), unreachable }),
-    leavingCommand(LEADER, { ...member(3), unreachable }),
+    clusterCommand('member-leaving', LEADER, { ...member(3), unreachable }),
     clusterCommand('member-away', LEADER, { ...member(3), isAway: true, unreachable }),
     clusterCommand('balance', LEADER, { unreachable }),
   ];
   for (const command of commands) {
     const machine = clusterOf(5, 0);
-    const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: unreachable };
+    const stream = { incarnation: 'b'.repeat(32), replicas: 3, unreachable };
     for (let n = 0; n < 20; n++) apply(machine, clusterCommand('stream', LEADER, { ...stream, name: `stream-${n}` }));
     apply(machine, command);
     assert.ok(!placementsIn(machine.state).some(({ replicas }) => replicas.includes(actorId(4))), command.kind);
@@ -116,15 +115,15 @@ test('a member that is down gets no replica that another can take, whatever has 
 
 test('a removal takes nothing from a member that is down, which may have the only replica', () => {
   const machine = clusterOf(3, 0);
-  const stream = { incarnation: 'b'.repeat(32), replicas: 1, away: [1, 2].map(actorId) };
+  const stream = { incarnation: 'b'.repeat(32), replicas: 1, unreachable: [1, 2].map(actorId) };
   for (let n = 0; n < 8; n++) apply(machine, clusterCommand('stream', LEADER, { ...stream, name: `stream-${n}` }));
-  apply(machine, leavingCommand(LEADER, { ...member(2), unreachable: [actorId(3)] }));
+  apply(machine, clusterCommand('member-leaving', LEADER, { ...member(2), unreachable: [actorId(3)] }));
   assert.deepEqual(loadsOf(machine.state).replicas, [0, 8]);
 });
 
 test('streams without a majority stay where they are, also where their members have more than their share', () => {
   const machine = clusterOf(5, 0);
-  const stream = { incarnation: 'b'.repeat(32), replicas: 3, away: [4, 5].map(actorId) };
+  const stream = { incarnation: 'b'.repeat(32), replicas: 3, unreachable: [4, 5].map(actorId) };
   for (const name of ['a', 'b']) apply(machine, clusterCommand('stream', LEADER, { ...stream, name }));
   apply(machine, clusterCommand('member-away', LEADER, { ...member(2), isAway: true, unreachable: [actorId(3)] }));
   for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
@@ -163,7 +162,7 @@ test('whatever members do and streams are deleted, what is balanced is even, and
       );
       const commands = [
         takeIn(member(10 + step), 10 + step),
-        ...(there.length > 5 ? [leavingCommand(LEADER, member(actor)), away(actor)] : []),
+        ...(there.length > 5 ? [clusterCommand('member-leaving', LEADER, member(actor)), away(actor)] : []),
         ...(gone === undefined ? [] : [away(gone.actor, false)]),
         BALANCE,
       ];
