@@ -33,6 +33,10 @@ export const TIME_LIMITS = {
   farewellMs: 1000,
   /** How long a new stream may take to get its first settings, before its outcome counts as unknown. */
   streamCreationMs: 10_000,
+  /** How long a new stream waits for the members to tell what they store. */
+  diskUsageTimeoutMs: 100,
+  /** How long their answers serve for further streams. */
+  diskUsageKnownMs: 5000,
   /** How long the deletion of a stream waits for its replicas to hear of it. */
   streamDeletionMs: 5000,
   /** How long a change of the members may take before its outcome counts as unknown. */

@@ -30,6 +30,7 @@ import {
   NO_BOUND,
 } from '../machine/stream/index.js';
 import type { ClusterView } from './cluster.js';
+import { DiskUsage } from './disk-usage.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from './leader-calls.js';
 import { requireCluster } from './members.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
@@ -78,12 +79,14 @@ export class Catalogue {
   private readonly countVoters: LeaderCall<DeleteRequest, number>;
   private readonly catchUp: LeaderCall<NodeRequest, void>;
   private readonly takesEvents: LeaderCall<NodeRequest, void>;
+  private readonly diskUsage: DiskUsage;
   private readonly streams: Streams;
   private readonly view: () => ClusterView;
 
   constructor(streams: Streams, leader: LeaderCalls, view: () => ClusterView) {
     this.streams = streams;
     this.view = view;
+    this.diskUsage = new DiskUsage(view, leader);
     const find = async (): Promise<Cluster> => this.cluster;
     this.createAtLeader = leader.defineOn(find, {
       name: 'streams.create',
@@ -288,11 +291,15 @@ export class Catalogue {
     const initialSettings = initialSettingsOf(settings);
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     const incarnation = randomBytes(16).toString('hex');
+    const wanted = replicas === 0 ? LIMITS.streamReplicasDefault : replicas;
+    const hasChoice = wanted < cluster.state.members.length;
+    const usage = hasChoice ? { storedMebibytes: await this.diskUsage.ofMembers() } : {};
     await cluster.createStream({
       name,
       incarnation,
-      replicas: replicas === 0 ? LIMITS.streamReplicasDefault : replicas,
+      replicas: wanted,
       unreachable: cluster.unreachableBy(this.view().isLinked),
+      ...usage,
       ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
       ...(restoredBy === undefined ? {} : { restoredBy }),
     });

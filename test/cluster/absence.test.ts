@@ -74,9 +74,10 @@ test(
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     for (const name of ['a', 'b', 'c', 'd', 'e']) await client.createStream(name);
-    const drained = cluster.node(1);
-    assert.deepEqual((await client.createStream('alone', { replicas: 1 })).actorIds, [drained.actor]);
-    await until('it leads', async () => (await client.transferLeadership(1).catch(() => undefined)) === 1);
+    const [actor = 0, ...others] = (await client.createStream('alone', { replicas: 1 })).actorIds;
+    assert.deepEqual(others, []);
+    const drained = cluster.node(actor);
+    await until('it leads', async () => (await client.transferLeadership(actor).catch(() => undefined)) === actor);
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 2 });
     await producers.progress(10);
 

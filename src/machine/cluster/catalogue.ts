@@ -40,7 +40,12 @@ export interface NewStream extends Pick<CatalogueEntry, 'name' | 'incarnation' |
   readonly replicas: number;
   /** Members that could not be reached: they get a replica only where there is nobody else. */
   readonly unreachable: readonly ActorId[];
+  /** It decides among members with equally many replicas. Absent: no member has told. */
+  readonly storedMebibytes?: StoredMebibytes;
 }
+
+/** What the replicas of each member take on its disk, by actor id. A member that has not told is absent. */
+export type StoredMebibytes = Readonly<Record<number, number>>;
 
 interface Catalogue {
   /** Ascending by group, which is the order in which they were made. */

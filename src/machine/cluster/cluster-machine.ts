@@ -148,10 +148,11 @@ function founded(state: ClusterState, { clusterId, members, streams }: Founding)
 }
 
 /** The admission has let in only a name that was free. */
-function created(state: ClusterState, { replicas: wanted, unreachable, ...stream }: NewStream): ClusterState {
+function created(state: ClusterState, asked: NewStream): ClusterState {
+  const { replicas, unreachable, storedMebibytes, ...stream } = asked;
   const group = state.nextGroup;
   const { restoredBy } = stream;
-  const place = placeFor(state, wanted, unreachable, restoredBy);
+  const place = placeFor(state, asked);
   // The replicas of a restored stream are copies of the first one, which has its members from that node.
   const founders = state.members
     .filter(({ actor }) => restoredBy === undefined && place.replicas.includes(actor))

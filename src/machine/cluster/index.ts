@@ -14,6 +14,7 @@ export {
   mayName,
   type NewStream,
   type Placement,
+  type StoredMebibytes,
   streamNamed,
   streamOf,
 } from './catalogue.js';

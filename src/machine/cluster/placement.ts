@@ -1,5 +1,5 @@
 import type { ActorId, GroupId } from '../../base/index.js';
-import { isHeldBy, type Placement, streamOf } from './catalogue.js';
+import { isHeldBy, type NewStream, type Placement, type StoredMebibytes, streamOf } from './catalogue.js';
 import type { ClusterMember, ClusterState } from './cluster-commands.js';
 
 /*
@@ -10,16 +10,12 @@ import type { ClusterMember, ClusterState } from './cluster-commands.js';
 type Placed = Pick<ClusterState, 'members' | 'streams'>;
 
 /**
- * Gives a new stream to the members with the fewest replicas; to those `unreachable` or drained only where others lack.
- * `first`: the member that has it already, and leads it.
+ * Gives a new stream to the members with the fewest replicas, and among equals to those that store least. Unreachable
+ * and drained members get it only where others lack. A member that restores the stream has it already, and leads it.
  */
-export function placeFor(
-  state: Placed,
-  wanted: number,
-  unreachable: readonly ActorId[],
-  first?: ActorId,
-): Omit<Placement, 'founders'> {
-  const { replicas: load, leaders } = loadsIn(state);
+export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'founders'> {
+  const { replicas: wanted, unreachable, storedMebibytes, restoredBy: first } = stream;
+  const { replicas: load, leaders } = loadsIn(state, storedMebibytes);
   const { fit, there, staying } = standingOf(state.members, unreachable);
   const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, there, staying], load));
   return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, there })), later: [] };
@@ -219,8 +215,8 @@ function placedAnew(state: ClusterState, change: (placement: Placement) => Place
 }
 
 /** How many replicas each member has or is to get, and how many it is to lead; `default` does not count. */
-function loadsIn({ streams }: Placed): { readonly replicas: Load; readonly leaders: Load } {
-  const [replicas, leaders] = [new Load(), new Load()];
+function loadsIn({ streams }: Placed, stored?: StoredMebibytes): { readonly replicas: Load; readonly leaders: Load } {
+  const [replicas, leaders] = [new Load(stored), new Load()];
   for (const { placement } of streams) {
     if (placement === undefined) continue;
     replicas.change([], placement.replicas);
@@ -231,6 +227,11 @@ function loadsIn({ streams }: Placed): { readonly replicas: Load; readonly leade
 
 class Load {
   private readonly counts = new Map<ActorId, number>();
+  private readonly stored: StoredMebibytes;
+
+  constructor(stored: StoredMebibytes = {}) {
+    this.stored = stored;
+  }
 
   of(actor: ActorId): number {
     return this.counts.get(actor) ?? 0;
@@ -241,10 +242,12 @@ class Load {
     for (const actor of added) this.counts.set(actor, this.of(actor) + 1);
   }
 
-  /** At most `count` of these; of equals, the lower actor ids. */
+  /** At most `count` of these; of equals, those that store less, and then the lower actor ids. */
   least(actors: readonly ActorId[], count: number): ActorId[] {
     if (count <= 0) return [];
-    return [...actors].sort((a, b) => this.of(a) - this.of(b) || a - b).slice(0, count);
+    // A member that has not told is busy, or has just gone.
+    const stored = (actor: ActorId): number => this.stored[actor] ?? Number.MAX_SAFE_INTEGER;
+    return [...actors].sort((a, b) => this.of(a) - this.of(b) || stored(a) - stored(b) || a - b).slice(0, count);
   }
 
   /** The first of equals. */

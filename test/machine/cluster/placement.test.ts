@@ -9,13 +9,14 @@ import {
   clusterCommand,
   memberCommand,
   movesBetween,
+  type StoredMebibytes,
   streamNamed,
   successorsOf,
 } from '../../../src/machine/cluster/index.js';
 import { applied, apply, LEADER, member, takeIn, voucher } from './fixture.js';
 
-const create = (name: string, replicas = 3): ClusterCommand =>
-  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, unreachable: [] });
+const create = (name: string, replicas = 3, storedMebibytes: StoredMebibytes = {}): ClusterCommand =>
+  clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, unreachable: [], storedMebibytes });
 
 const away = (actor: number, isAway = true): ClusterCommand => {
   const { instance } = member(actor);
@@ -92,6 +93,32 @@ for (const [members, streams] of [
     for (let leaving = 1; leaving < members; leaving++)
       requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(leaving)), `without ${leaving} members`);
   });
+
+test('among members with equally many replicas a new stream goes to those that are known to store least', () => {
+  const machine = clusterOf(4, 0);
+  for (const name of ['a', 'b', 'c', 'd', 'e']) apply(machine, create(name, 1, { 2: 900, 3: 0, 4: 20 }));
+  assert.deepEqual(
+    placementsIn(machine.state).flatMap(({ replicas }) => replicas),
+    [3, 4, 2, 1, 3],
+  );
+  assert.ok(machine.state.streams.every((entry) => !('storedMebibytes' in entry)));
+});
+
+test('whatever the members store, new streams are even among them, and few move when members come and go', () => {
+  for (let seed = 1; seed <= 60; seed++) {
+    const random = seededRandom(seed);
+    const machine = clusterOf(4 + (seed % 6), 0);
+    let stored: StoredMebibytes = {};
+    for (let made = 0; made < 100; made++) {
+      if (made % seed === 0)
+        stored = Object.fromEntries(machine.state.members.map(({ actor }) => [actor, Math.floor(random() * 1000)]));
+      apply(machine, create(`stream-${made}`, 3, stored));
+      requireEven(machine.state, `seed ${seed}, stream ${made}`);
+    }
+    requireFewMoves(machine, takeIn(member(10), 10), `seed ${seed}, a join`);
+    requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(1)), `seed ${seed}, a removal`);
+  }
+});
 
 test('a member that is down gets no replica that another can take, whatever has the streams balanced', () => {
   const unreachable = [actorId(4)];
