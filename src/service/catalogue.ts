@@ -178,7 +178,7 @@ export class Catalogue {
   }
 
   /** How many replicas vote, as a majority of them confirms; undefined where none does, or the catalogue tells. */
-  private async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
+  async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
     const placement = this.cluster.streamNamed(stream)?.placement;
     if (placement === undefined || !hasNewReplicas(placement, this.cluster.state)) return undefined;
     try {

@@ -1,4 +1,4 @@
-import type { ActorId, Caller, GroupId, Member, Seat } from '../base/index.js';
+import { type ActorId, type Caller, type GroupId, type Member, type Seat, unrestricted } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import type { HostedGroup, LinkState } from '../group/index.js';
 import type { StreamMove } from '../machine/cluster/index.js';
@@ -51,17 +51,24 @@ export interface ClusterStatus {
 /** Asks another node for its own row of the status; undefined where it does not answer. */
 export type AskNode = (member: Member) => Promise<NodeStatus | undefined>;
 
+interface StreamVoters {
+  /** As `Catalogue.votersOf`. */
+  votersOf(caller: Caller, stream: string): Promise<number | undefined>;
+}
+
 /** The cluster: which nodes it has, and how they are. */
 export class ClusterUseCases {
   private readonly view: () => ClusterView;
   private readonly askNode: AskNode;
+  private readonly voters: StreamVoters;
   private readonly placement: Placement;
   /** Whether a node has let another one go: no group of it names that any more, or not this one. */
   readonly hasLetGo: LeaderCall<NodeRequest & { readonly seat: Seat; readonly group?: GroupId | undefined }, boolean>;
 
-  constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls) {
+  constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls, voters: StreamVoters) {
     this.view = view;
     this.askNode = askNode;
+    this.voters = voters;
     this.placement = new Placement(view, leader);
     this.hasLetGo = leader.defineAt(() => requireCluster(view()), {
       name: 'members.hasLetGo',
@@ -114,7 +121,10 @@ export class ClusterUseCases {
   /** Takes a member out; resolves with the voters that are left. */
   async removeMember(caller: Caller, actor: number): Promise<readonly ActorId[]> {
     authorize(caller, 'admin');
-    return await removeMember(this.view(), actor);
+    // A caller that may remove a member need not be allowed to manage its streams.
+    const hasMajority = async (stream: string): Promise<boolean> =>
+      (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
+    return await removeMember(this.view(), actor, hasMajority);
   }
 
   /** Hands leadership to an actor, 0 for anybody; resolves with the leader then, where that is known. */

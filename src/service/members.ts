@@ -11,7 +11,7 @@ import {
 } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import type { HostedGroup } from '../group/index.js';
-import { type ClusterState, isDrained, mayName, streamOf } from '../machine/cluster/index.js';
+import { type CatalogueEntry, type ClusterState, isDrained, mayName, streamOf } from '../machine/cluster/index.js';
 import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
@@ -74,17 +74,25 @@ function requireDispensable(view: MembersView, predecessor: Member): void {
   requireQuorumWithout(view, actor);
 }
 
+/** Whether a majority of a stream answers, although the members that are to have it don't. */
+type HasMajority = (stream: string) => Promise<boolean>;
+
 /**
  * Takes a member out; resolves with the voters that are left when no group needs it any more. Rejects with
  * QUORUM_AT_RISK where the others could not go on without it.
  */
-export async function removeMember(view: MembersView, id: number): Promise<readonly ActorId[]> {
+export async function removeMember(
+  view: MembersView,
+  id: number,
+  hasMajority: HasMajority = async () => false,
+): Promise<readonly ActorId[]> {
   const actor = asActor(id);
   const cluster = leading(view.cluster, view);
   const member = await findMember(cluster, actor);
+  const stuck = await stuckStreams(view, actor, hasMajority);
   requireQuorumWithout(view, actor);
+  requireNoneStuck(stuck, actor);
   const unreachable = cluster.unreachableBy(view.isLinked);
-  requireMovable(cluster.state, unreachable, actor);
   await cluster.remove({ actor, instance: member.instance }, { unreachable });
   return cluster.group.members.committed.voters;
 }
@@ -162,15 +170,25 @@ function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
 }
 
 /**
- * Only a majority of a stream's replicas can copy it to another member, or say that it has moved. The member that
- * leaves counts, if it runs.
+ * The streams that may hold up a removal: only a majority of a stream can copy it to another member, or say that it has
+ * moved. The member that leaves counts, if it runs. The catalogue does not say whether a move has ended, so a stream
+ * whose places are down is asked. `isLost` of the machine can't ask, and guesses that former members still vote; a
+ * removal can't be taken back, and must not rest on that.
  */
-function requireMovable({ streams }: ClusterState, unreachable: readonly ActorId[], leaving: ActorId): void {
-  const stuck = streams.filter((entry) => {
+async function stuckStreams(view: MembersView, leaving: ActorId, hasMajority: HasMajority): Promise<CatalogueEntry[]> {
+  const cluster = requireCluster(view);
+  const unreachable = cluster.unreachableBy(view.isLinked);
+  const doubted = cluster.state.streams.filter((entry) => {
     if (entry.placement === undefined || !mayName(entry, leaving)) return false;
     const { replicas } = entry.placement;
     return 2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length;
   });
+  // One is enough for a refusal, and each further one might cost a time-out.
+  for (const [at, { name }] of doubted.entries()) if (!(await hasMajority(name))) return doubted.slice(at);
+  return [];
+}
+
+function requireNoneStuck(stuck: readonly CatalogueEntry[], leaving: ActorId): void {
   const [first] = stuck;
   if (first === undefined) return;
   throw new FlotillaError(

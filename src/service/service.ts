@@ -80,7 +80,7 @@ export class Service {
     this.channels = new ChannelUseCases(streams, calls);
     this.webhooks = new WebhookUseCases(calls);
     this.traces = new TraceUseCases(streams, reading, calls);
-    this.cluster = new ClusterUseCases(view, askNode, calls.leader);
+    this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
     this.status = new StatusUseCases(calls.leader);
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);

@@ -1,7 +1,9 @@
 /** Where real nodes put streams. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../support/cluster.js';
+import type { FlotillaClient } from '../../src/client/index.js';
+import { type Cluster, withReadyCluster } from '../support/cluster.js';
+import { hasItsShare } from '../support/stream-shares.js';
 import { until } from '../support/until.js';
 
 test(
@@ -38,5 +40,42 @@ test(
     context.diagnostic(`the stream was made in ${Math.round(tookMs)} ms`);
     assert.notDeepEqual(actorIds, [1]);
     assert.ok(tookMs < 1500, `${tookMs} ms`);
+  }),
+);
+
+/** Makes three streams of one replica on nodes 1 and 2. Node 3 leads nothing, and `balance` would give it one. */
+async function withoutShareOfThree(cluster: Cluster): Promise<FlotillaClient> {
+  const client = cluster.client({ hosts: cluster.node(1).address });
+  await client.drainMember(3);
+  for (const stream of ['a', 'b', 'c']) await client.createStream(stream, { replicas: 1 });
+  await client.endDrain(3);
+  return client;
+}
+
+async function killThree(cluster: Cluster, client: FlotillaClient): Promise<void> {
+  await cluster.node(3).kill('SIGKILL');
+  await until('node 3 is missed', async () => (await client.status()).some(({ reachable }) => !reachable));
+}
+
+test(
+  'a member that died before a stream had moved to it can be removed',
+  withReadyCluster({}, async (cluster) => {
+    const client = await withoutShareOfThree(cluster);
+    cluster.node(3).pause();
+    const [{ stream } = assert.fail('nothing moves')] = await client.balanceStreams();
+    await killThree(cluster, client);
+    assert.deepEqual(await client.removeMember(3), [1, 2]);
+    await cluster.client({ stream }).produce({ namespace: '/after' });
+  }),
+);
+
+test(
+  'a member that died after the only replica of a stream had moved to it is not removed',
+  withReadyCluster({}, async (cluster) => {
+    const client = await withoutShareOfThree(cluster);
+    await client.balanceStreams();
+    await hasItsShare(cluster, client);
+    await killThree(cluster, client);
+    await assert.rejects(client.removeMember(3), { code: 'QUORUM_AT_RISK', message: /may still need actor 3/ });
   }),
 );
