@@ -19,7 +19,8 @@
  * load; each takes events within 10 s of going on
  *
  * leader  the leader is killed, paused or cut off in one direction, ROUNDS times each (default 3): how long clients go
- * without an answer at most
+ * without an answer at most. It does so for `default`, and for a created stream on three nodes of four. A pattern
+ * behind ROUNDS chooses cases: `leader 3 1 'created.*hear'`
  *
  * streams  200 streams are made, written, read and deleted through ROUNDS kills of random nodes (default 50)
  *
@@ -69,14 +70,14 @@ const STARTS_WHILE_FULL = 3;
 
 type Shape = keyof typeof TMPFS_BYTES;
 
-const [kind = '', shapeName = '3', times] = process.argv.slice(2);
+const [kind = '', shapeName = '3', times, only = ''] = process.argv.slice(2);
 const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promise<void>>> = {
   kill,
   disk,
   sync,
   'slow-sync': (all, rounds) => slowSync(all, rounds, print),
   pause: async (all, rounds) => await settle(await pauses(all, rounds, print)),
-  leader: (_, rounds) => leaderOutages(rounds, print),
+  leader: (_, rounds) => leaderOutages(rounds, new RegExp(only), print),
   streams: (all, rounds) => streamLives(all, rounds, print),
   growth: (_, streams) => growth(streams, print),
   'lost-node': (_, streams) => lostNode(streams, print),

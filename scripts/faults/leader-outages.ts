@@ -7,31 +7,49 @@ const OTHERS_MS = [5_000];
 /** What a node does that comes back may hold clients up, too. */
 const AFTERWARDS_MS = 2_000;
 
+interface Case {
+  readonly title: string;
+  readonly outage: LeaderOutage;
+  readonly lastsMs: number;
+  /** A created stream, on three nodes of four; undefined: `default`, on three nodes. */
+  readonly stream: string | undefined;
+}
+
+const CASES: readonly Case[] = [undefined, 'created'].flatMap((stream) =>
+  Object.entries(LEADER_OUTAGES).flatMap(([what, outage]) =>
+    (what === 'is paused' ? PAUSES_MS : OTHERS_MS).map((lastsMs) => {
+      const title = `of ${stream ?? 'default'} ${what} for ${lastsMs / 1000} s`;
+      return { title, outage, lastsMs, stream };
+    }),
+  ),
+);
+
 /** Prints a row for each client of each outage, in milliseconds, and at the end the longest gaps of all rounds. */
 export async function leaderOutages(
   rounds: number,
+  only: RegExp,
   print: (row: Record<string, number | string>) => void,
 ): Promise<void> {
   const longest: Record<string, Record<string, number>> = {};
   for (let round = 1; round <= rounds; round++)
-    for (const [what, outage] of Object.entries(LEADER_OUTAGES))
-      for (const lastsMs of what === 'is paused' ? PAUSES_MS : OTHERS_MS)
-        for (const [client, gaps] of Object.entries(await gapsIn(outage, lastsMs))) {
-          const name = `${what} for ${lastsMs / 1000} s, client ${client}`;
-          print({ round, leader: name, ...gaps });
-          const before = longest[name] ?? {};
-          const most = Object.entries(gaps).map(([call, ms]) => [call, Math.max(before[call] ?? 0, ms)]);
-          longest[name] = Object.fromEntries(most);
-        }
+    for (const each of CASES.filter(({ title }) => only.test(title)))
+      for (const [client, gaps] of Object.entries(await gapsIn(each))) {
+        const name = `${each.title}, client ${client}`;
+        print({ round, leader: name, ...gaps });
+        const before = longest[name] ?? {};
+        const most = Object.entries(gaps).map(([call, ms]) => [call, Math.max(before[call] ?? 0, ms)]);
+        longest[name] = Object.fromEntries(most);
+      }
   console.table(longest);
 }
 
 /** In a cluster of its own. */
-async function gapsIn(outage: LeaderOutage, lastsMs: number): Promise<Gaps> {
-  const cluster = await Cluster.plan({ proxies: outage.isCut === true });
+async function gapsIn({ outage, lastsMs, stream }: Case): Promise<Gaps> {
+  const cluster = await Cluster.plan({ nodes: stream === undefined ? 3 : 4, proxies: outage.isCut === true });
   try {
     await cluster.start();
-    return await gapsDuring(cluster, outage, { lastsMs, afterwardsMs: AFTERWARDS_MS });
+    if (stream !== undefined) await cluster.client().createStream(stream);
+    return await gapsDuring(cluster, outage, { stream, lastsMs, afterwardsMs: AFTERWARDS_MS });
   } finally {
     await cluster.close();
   }

@@ -4,6 +4,7 @@ import type { Cluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { LinkProxy } from './link-proxy.js';
 import { LongestGaps } from './longest-gaps.js';
+import { until } from './until.js';
 
 interface Place {
   readonly cluster: Cluster;
@@ -62,7 +63,9 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
   },
 };
 
-interface Durations {
+interface Measuring {
+  /** A created stream; absent: `default`. */
+  readonly stream?: string | undefined;
   readonly lastsMs: number;
   readonly afterwardsMs?: number;
 }
@@ -75,12 +78,12 @@ export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
  * `afterwardsMs` after that. One client follows the leader; the others stay with the node that they begin with, as long
  * as that answers.
  */
-export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, durations: Durations): Promise<Gaps> {
+export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: Measuring): Promise<Gaps> {
   const proxies = new Map<ClusterNode, LinkProxy>();
   for (const node of cluster.nodes) proxies.set(node, await LinkProxy.to(node.port));
   if (outage.isCut === true) dialThrough(proxies);
   try {
-    return await measured(cluster, proxies, outage, durations);
+    return await measured(cluster, proxies, outage, measuring);
   } finally {
     // One that listens would keep the process of a failed test alive.
     for (const proxy of proxies.values()) await proxy.close();
@@ -91,22 +94,24 @@ async function measured(
   cluster: Cluster,
   proxies: ReadonlyMap<ClusterNode, LinkProxy>,
   { begin, end }: LeaderOutage,
-  { lastsMs, afterwardsMs = 0 }: Durations,
+  { stream, lastsMs, afterwardsMs = 0 }: Measuring,
 ): Promise<Gaps> {
-  const leader = await cluster.leader();
+  const { leader, holders } = await replicasOf(cluster, stream);
   const others = cluster.nodes.filter((node) => node !== leader);
-  const [follower = leader] = others;
+  const follower = others.find((node) => holders.includes(node)) ?? leader;
+  const outsider = others.find((node) => !holders.includes(node));
   const clients = proxies.get(leader);
   if (clients === undefined) throw new Error('each node has a proxy');
   const place = { cluster, leader, clients };
+  const stayingAt = (name: string, nodes: readonly ClusterNode[]): LongestGaps =>
+    new LongestGaps(name, () =>
+      cluster.client({ stream, hosts: nodes.map(({ address }) => address), followLeader: false }),
+    );
   const all = {
-    'at any node': new LongestGaps('any', () => cluster.client()),
-    'at a follower': new LongestGaps('follower', () =>
-      cluster.client({ hosts: follower.address, followLeader: false }),
-    ),
-    'at the leader': new LongestGaps('leader', () =>
-      cluster.client({ hosts: [leader, ...others].map(({ address }) => address), followLeader: false }),
-    ),
+    'at any node': new LongestGaps('any', () => cluster.client({ stream })),
+    'at a follower': stayingAt('follower', [follower]),
+    'at the leader': stayingAt('leader', [leader, ...others]),
+    ...(outsider && { 'at a node without a replica': stayingAt('outsider', [outsider]) }),
   };
   const each = Object.values(all);
   await Promise.all(each.map((gaps) => gaps.start()));
@@ -124,6 +129,20 @@ async function measured(
   await Promise.all(each.map((gaps) => gaps.moving()));
   await Promise.all(each.map((gaps) => gaps.stop()));
   return found;
+}
+
+async function replicasOf(
+  cluster: Cluster,
+  stream: string | undefined,
+): Promise<{ readonly leader: ClusterNode; readonly holders: readonly ClusterNode[] }> {
+  if (stream === undefined) return { leader: await cluster.leader(), holders: cluster.nodes };
+  const client = cluster.client({ stream });
+  return await until('the stream has a leader', async () => {
+    const { replicas } = await client.stream();
+    const leading = replicas.find(({ leader }) => leader);
+    const holders = replicas.map(({ actorId }) => cluster.node(actorId));
+    return leading && { leader: cluster.node(leading.actorId), holders };
+  });
 }
 
 /** From now on this process dials the nodes through proxies. */
