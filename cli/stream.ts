@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { createInterface } from 'node:readline/promises';
+import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import {
   DURATION_UNITS,
@@ -95,7 +95,11 @@ async function requireConsent(settings: Settings, question: string): Promise<voi
   if (!process.stdin.isTTY) settings.missing('yes', ': what is deleted is gone for good');
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   try {
-    const answer = await terminal.question(`${question} [y/N] `);
+    const answer = await new Promise<string>((resolve) => {
+      // Ctrl-C and Ctrl-D close it without an answer.
+      terminal.once('close', () => resolve(''));
+      terminal.question(`${question} [y/N] `, resolve);
+    });
     if (!/^y(es)?$/i.test(answer.trim())) throw new FlotillaError('CANCELLED', 'nothing was deleted');
   } finally {
     terminal.close();

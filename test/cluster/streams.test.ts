@@ -1,10 +1,12 @@
 /** Streams on real nodes: made, written, read and deleted at any of them, also where one was away. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
 import { withCluster, withReadyCluster } from '../support/cluster.js';
+import { COMMAND, CommandProcess, type CommandResult } from '../support/command-process.js';
 import { until } from '../support/until.js';
 
 async function textsIn(client: FlotillaClient): Promise<string[]> {
@@ -258,5 +260,33 @@ test(
       [1, 2, 3].map((actorId) => ({ actorId, voter: true, lag: null })),
     );
     await leader.kill('SIGKILL');
+  }),
+);
+
+test(
+  'on a terminal the command line asks before it deletes a stream, and takes nothing but a yes for one',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const asTerminal = fileURLToPath(new URL('../support/as-terminal.cjs', import.meta.url));
+    const args = ['--require', asTerminal, COMMAND, 'stream', 'delete', 'orders', '-p', String(cluster.node(1).port)];
+    const answered = async (keys: string): Promise<CommandResult> => {
+      const command = new CommandProcess(process.execPath, args);
+      await until('it asks', () => command.stderr.includes('Delete stream orders with all its events? [y/N] '));
+      command.write(keys);
+      return await command.result();
+    };
+    const client = cluster.client();
+    await client.createStream('orders');
+    const [controlC, controlD] = ['\x03', '\x04'];
+    for (const keys of ['\r', 'n\r', 'yesterday\r', controlD, `y${controlC}`]) {
+      const { code, stdout, stderr } = await answered(keys);
+      assert.deepEqual([code, stdout], [1, ''], `${JSON.stringify(keys)}: ${stderr}`);
+      assert.match(stderr, /nothing was deleted/);
+    }
+    for (const keys of ['y\r', ' YES \r']) {
+      const { code, stdout, stderr } = await answered(keys);
+      assert.deepEqual([code, stdout], [0, 'Deleted stream orders\n'], stderr);
+      // The name is free.
+      await client.createStream('orders');
+    }
   }),
 );
