@@ -50,6 +50,7 @@ export function restoreCommand(): Command {
     const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));
     const isNew = into === undefined;
     if (!isNew) for (const name of ['data-dir', 'actor-id', 'verify-only']) refuseBesideInto(settings, name);
+    if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'it goes only with --into');
     if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
     else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
   });

@@ -145,3 +145,35 @@ test(
     await until('it has three groups', () => other.storedGroups().length === 3);
   }),
 );
+
+test(
+  'a restored stream gets as many replicas as --replicas says, which goes only with --into',
+  withReadyCluster({}, async (cluster) => {
+    const client = cluster.client();
+    await client.produce({ namespace: '/a', data: 'kept' });
+    const backup = await backedUp(cluster, 'default');
+    const restore = (...args: string[]) => cluster.command(cluster.node(3), ['restore', backup, ...args]);
+    for (const wanted of [1, 2, 5]) {
+      const stream = `copy-${wanted}`;
+      const { code, stderr } = await restore('--into', stream, '--replicas', String(wanted));
+      assert.equal(code, 0, stderr);
+      const { actorIds } = (await client.streams()).find(({ name }) => name === stream) ?? assert.fail(stream);
+      assert.equal(actorIds.length, Math.min(wanted, cluster.nodes.length));
+      const copy = cluster.client({ stream });
+      await until('exactly these nodes vote', async () => {
+        const { replicas } = await copy.stream();
+        return replicas.map(({ actorId, voter }) => voter && actorId).join() === actorIds.join();
+      });
+      assert.deepEqual(await eventsIn(copy), await eventsIn(client));
+    }
+    for (const wrong of [
+      ['--into', 'none', '--replicas', '0'],
+      ['--into', 'many', '--replicas', '8'],
+      ['-d', `${cluster.dataDir}-new`, '-A', '1', '--replicas', '3'],
+    ]) {
+      const { code, stderr } = await restore(...wrong);
+      assert.equal(code, 2, wrong.join(' '));
+      assert.match(stderr, /--replicas/);
+    }
+  }),
+);
