@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { createServer } from 'node:net';
 import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
 import { type Cluster, withCluster, withReadyCluster } from '../support/cluster.js';
 import type { ClusterNode } from '../support/cluster-node.js';
 import { flotilla, startFlotilla } from '../support/command-process.js';
@@ -136,6 +138,40 @@ test(
     await until('actor 3 votes again', async () => (await rowOf(cluster, one, 3))?.role === 'follower');
     replacement.kill('SIGTERM');
     assert.deepEqual(await replacement.ended, { code: 0, signal: null }, replacement.stderr);
+  }),
+);
+
+test(
+  'a follower that was removed while it was down is dialled no more, also after a restart of the others',
+  withReadyCluster({}, async (cluster, context) => {
+    const [gone = assert.fail(), other = assert.fail()] = await cluster.followers();
+    const client = cluster.client({ hosts: other.address });
+    await client.produce({ namespace: '/before' });
+    await gone.kill('SIGKILL');
+    let dialledMs = 0;
+    const listener = createServer((socket) => {
+      dialledMs = performance.now();
+      socket.destroy();
+    }).listen(gone.port, '127.0.0.1');
+    context.after(() => listener.close());
+    await until('it is dialled while it is a member', () => dialledMs > 0);
+    const isLeftAlone = async (): Promise<void> => {
+      const sinceMs = performance.now();
+      const isQuiet = async (): Promise<boolean> => {
+        await client.produce({ namespace: '/after' });
+        await client.status();
+        return performance.now() - Math.max(sinceMs, dialledMs) > 6 * LIMITS.reconnectBackoffMsMax;
+      };
+      await until('no node and no client dials it', isQuiet, { timeoutMs: 15_000 });
+    };
+    await client.removeMember(gone.actor);
+    await isLeftAlone();
+    // Their --peer-addr still names it.
+    const staying = cluster.running;
+    for (const node of staying) await node.kill('SIGKILL');
+    for (const node of staying) node.start();
+    await cluster.ready();
+    await isLeftAlone();
   }),
 );
 
