@@ -49,6 +49,8 @@ export const TIME_LIMITS = {
   retentionAgeMs: 600_000,
   /** For how long a node relies on what another one has said of a stream's leader. */
   leaderKnownMs: 500,
+  /** How long a node waits for the connection on which it passes on a read, a producer or a member of a group. */
+  relayConnectMs: 1000,
   /** How long a node that shows a stream waits for its leader to tell the lag of the replicas. */
   replicaLagMs: 300,
   /** How often a node looks for members that are not where they were … */

@@ -1,4 +1,4 @@
-import { type ActorId, type ErrorCode, FlotillaError } from '../base/index.js';
+import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
 import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
 import { decodePlainData, encodePlainData, type proto } from '../wire/index.js';
 import type { CallerHandshake } from './handshake.js';
@@ -60,7 +60,20 @@ export class OutboundRelay {
       this.refusal = refusal;
       this.stream.cancel();
     });
-    if (isLasting) void this.stream.ended.then(() => client.close());
+    if (!isLasting) return;
+    // Its connection is new, and no ping notices a silent node before a connection stands.
+    const late = setTimeout(() => {
+      if (!this.isSent) this.stream.cancel();
+    }, LIMITS.relayConnectMs);
+    void this.stream.ended.then(() => {
+      clearTimeout(late);
+      client.close();
+    });
+  }
+
+  /** False while the other node can know nothing of the call. */
+  hasGoneOut(): boolean {
+    return this.isSent;
   }
 
   /**

@@ -90,8 +90,10 @@ export class PassedOnProducer {
     }
     this.isOver = true;
     const why = 'the leader was lost before it answered: the batch may have been appended, or may still be';
-    for (const requestId of this.open.splice(0))
-      await onAnswer({ kind: 'failure', requestId, failure: new FlotillaError('OUTCOME_UNKNOWN', why) });
+    const failure = relay.hasGoneOut()
+      ? new FlotillaError('OUTCOME_UNKNOWN', why)
+      : new FlotillaError('NO_LEADER', "the leader can't be reached from this node; nothing was proposed: try again");
+    for (const requestId of this.open.splice(0)) await onAnswer({ kind: 'failure', requestId, failure });
     return withoutDoubt(reason);
   }
 }

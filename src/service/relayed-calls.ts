@@ -7,11 +7,15 @@ export interface Relay {
   /** HOST:PORT of a member. */
   addressOf(actor: ActorId): string | undefined;
   /** Throws NO_LEADER where there is no way to that node. */
-  open(to: ActorId, call: RelayedCall, options: RelayOptions): Pick<OutboundRelay, 'receive' | 'send' | 'cancel'>;
+  open(
+    to: ActorId,
+    call: RelayedCall,
+    options: RelayOptions,
+  ): Pick<OutboundRelay, 'receive' | 'send' | 'cancel' | 'hasGoneOut'>;
 }
 
 /** A call that this node has passed on. */
-export interface PassedOn extends Pick<OutboundRelay, 'receive' | 'cancel'> {
+export interface PassedOn extends Pick<OutboundRelay, 'receive' | 'cancel' | 'hasGoneOut'> {
   /**
    * What the client says further, with so many bytes of events in it. As `OutboundRelay.send`. Throws
    * TOO_MANY_REQUESTS where too much waits for the connections.
@@ -99,6 +103,7 @@ export class RelayedCalls {
         count(bytes);
         return relay.send(said, () => count(-bytes));
       },
+      hasGoneOut: () => relay.hasGoneOut(),
       cancel: () => relay.cancel(),
       receive: async (onAnswer) => {
         try {

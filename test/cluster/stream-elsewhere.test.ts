@@ -195,3 +195,20 @@ async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promis
     return undefined;
   });
 }
+
+test(
+  'a new producer soon hears that nothing was proposed where the leader does not hear the node without the stream',
+  withReadyCluster({ nodes: 4, proxies: true }, async (cluster, context) => {
+    const { node, events } = await outside(cluster, context);
+    const { replicas } = await cluster.client({ stream: STREAM }).stream();
+    const { actorId } = replicas.find(({ leader }) => leader) ?? assert.fail('no replica leads');
+    cluster.network.link(node.actor, actorId).cut();
+    const producing = events.duplex('produce');
+    const answers: proto.ProduceResponse[] = [];
+    const over = producing.receive((answer) => void answers.push(answer)).catch(() => undefined);
+    void producing.send({ ...appended(STREAM, 'one'), requestId: '1' });
+    const { outcome } = await until('the batch is answered', () => answers[0], { timeoutMs: 3000 });
+    assert.equal(outcome?.$case === 'failure' && outcome.value.code, 'NO_LEADER');
+    await over;
+  }),
+);

@@ -77,6 +77,7 @@ class Nodes {
     this.passedOn.push(`${call.name} to ${to}`);
     return {
       send: () => undefined,
+      hasGoneOut: () => true,
       cancel: () => undefined,
       receive: async (onAnswer) => {
         const relay: InboundRelay = {

@@ -218,7 +218,10 @@ test('a member at a follower is told to join again when that replica goes', asyn
   const streams = { find: () => stream, seek: async () => stream, leaderAddress: () => '', memberAddresses: () => [] };
   const never = (): Promise<void> => new Promise(() => undefined);
   const calls = callsOver(
-    { addressOf: () => undefined, open: () => ({ send: never, receive: never, cancel: () => undefined }) },
+    {
+      addressOf: () => undefined,
+      open: () => ({ send: never, receive: never, hasGoneOut: () => true, cancel: () => undefined }),
+    },
     streams,
   );
   const metrics = createMetrics();

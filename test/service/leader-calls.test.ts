@@ -79,6 +79,7 @@ class Nodes {
     this.passedOn.push({ ...call, to });
     return {
       send: () => undefined,
+      hasGoneOut: () => true,
       cancel: () => undefined,
       receive: async (onAnswer) => {
         const relay: InboundRelay = {

@@ -162,6 +162,7 @@ test('a batch is not taken in here behind one that was passed on and refused', (
   const other = { isAsked: true, say: (_: unknown): unknown => undefined, end: (): void => undefined };
   const open = (): PassedOn => ({
     send: () => undefined,
+    hasGoneOut: () => true,
     cancel: () => undefined,
     receive: (onAnswer) => new Promise((end) => Object.assign(other, { say: onAnswer, end })),
   });
