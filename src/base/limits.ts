@@ -340,8 +340,12 @@ export const LIMITS = {
   reportedDamages: 1000,
   /** So much of one segment's index is searched for a glob; where more may match, the segment is read as it is. */
   namespaceLookupBytes: 2 * MiB,
-  /** Data that was found damaged and set aside: so many folders of it are kept. */
-  damagedFolders: 1,
+  /** A node that has set data aside looks so often whether that is still there, and which streams depend on it. */
+  setAsideCheckMs: 2000,
+  /** It asks so many of these streams at once for their majority. */
+  setAsideStreamsAsked: 32,
+  /** Streams that one warning names. */
+  streamsInWarning: 10,
   /** Ids of its own latest starts that a node keeps and tells its peers. */
   bootsRemembered: 32,
 

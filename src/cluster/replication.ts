@@ -165,6 +165,18 @@ export class Replication {
     return isHere && (await haveLetGo(groups, seat, clock));
   }
 
+  /** Whether a majority of a stream confirms a leader. May reject where none does. */
+  async hasMajority(entry: CatalogueEntry, links: ReconcilingOptions['links']): Promise<boolean> {
+    const here = this.streams.get(entry.group)?.group;
+    if (here?.leader !== undefined) return await here.confirmReadIndex().then(() => true);
+    // The stream may go on without this node, which another member says only once a majority has confirmed it.
+    const { self } = this.options;
+    const holder = this.cluster.state.members.find(
+      (member) => member.actor !== self.actor && isHeldBy(entry, member.actor) && links.isLinkedWith(member),
+    );
+    return holder !== undefined && (await links.hasLetGo?.(holder.actor, self, entry.group)) === true;
+  }
+
   /** Those that have ever been placed on a member: one without a majority must not hold up the others' leaving. */
   private streamsNaming({ actor }: Seat): CatalogueEntry[] {
     return this.cluster.state.streams.filter((entry) => mayName(entry, actor));

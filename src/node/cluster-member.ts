@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present, type Seat } from '../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication } from '../cluster/index.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication, SetAsideWatch } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type RecoveredGroup, systemClock } from '../group/index.js';
 import {
@@ -15,7 +15,7 @@ import { STREAM_KIND } from '../machine/stream/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
-import type { LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
+import { type LevelStorage, type NodeDirectory, type SpaceGuard, setAsideFolders } from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, incarnationOf, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
@@ -40,9 +40,6 @@ export type OnElected = (term: number, stream: string | undefined) => void;
 /** What a node says that is no member any more. */
 export const REMOVED =
   'this node was removed from the cluster: stop it; with an empty data directory it may join again';
-
-/** Streams that one warning names. */
-const NAMED_STREAMS = 10;
 
 export interface NodeParts {
   readonly config: ServerConfig;
@@ -91,6 +88,7 @@ export class ClusterMember {
   private readonly options: ClusterMemberOptions;
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
+  private setAside: SetAsideWatch | undefined;
   private farewell: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
 
@@ -178,7 +176,12 @@ export class ClusterMember {
 
   /** What an operator should see to, one sentence each. */
   get warnings(): readonly string[] {
-    return [...this.replication.groups.clockWarnings, ...this.ignoredPeers, ...this.leaderlessStreams];
+    return [
+      ...this.replication.groups.clockWarnings,
+      ...this.ignoredPeers,
+      ...this.leaderlessStreams,
+      ...(this.setAside?.warnings ?? []),
+    ];
   }
 
   /** The node is ready all the same: it serves its other streams, and those that others have. */
@@ -188,8 +191,9 @@ export class ClusterMember {
       .filter(({ group }) => group.leader === undefined && group.id !== DEFAULT_GROUP)
       .map(({ group }) => streamOf(cluster.state, group.id)?.name ?? `of group ${group.id}`);
     if (names.length === 0) return [];
-    const more = names.length > NAMED_STREAMS ? ` and ${names.length - NAMED_STREAMS} more` : '';
-    return [`no leader is known of these streams: ${names.slice(0, NAMED_STREAMS).join(', ')}${more}`];
+    const named = names.slice(0, LIMITS.streamsInWarning);
+    const more = names.length > named.length ? ` and ${names.length - named.length} more` : '';
+    return [`no leader is known of these streams: ${named.join(', ')}${more}`];
   }
 
   /** Nobody is missing in a cluster of one: such a node would never say that it does not look for its peers. */
@@ -236,7 +240,7 @@ export class ClusterMember {
 
   /** `hasLetGo` asks another member: see `Replication.hasLetGo`. */
   start(hasLetGo: (actor: ActorId, seat: Seat, group?: GroupId) => Promise<boolean>): void {
-    const { storage, logging, metrics, space, config, founded, self } = this.options;
+    const { storage, logging, metrics, space, config, directory, founded, self } = this.options;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
     mirror(this, space, metrics, config.measuredStreams);
@@ -254,22 +258,32 @@ export class ClusterMember {
     links.start();
     const peerLogger = logging.logger('peer');
     storage.heal(links);
+    const peers = {
+      isLinkedWith: (other: Seat) => links.isLinkedWith(other),
+      callers: () => links.callers(),
+      hasLetGo,
+    };
     replication.reconcile({
       founding: { clusterId: founded.clusterId, members },
-      links: {
-        isLinkedWith: (other) => links.isLinkedWith(other),
-        callers: () => links.callers(),
-        hasLetGo,
-      },
+      links: peers,
       replaceAfterMs: config.replaceAfterMs,
       logger: peerLogger,
     });
     this.discovery.start();
+    this.setAside = new SetAsideWatch({
+      cluster: replication.cluster,
+      folders: () => setAsideFolders(directory.path),
+      hasMajority: (entry) => replication.hasMajority(entry, peers),
+      clock: systemClock,
+      logger: logging.logger('storage'),
+    });
+    this.setAside.start();
   }
 
   stop(): void {
     this.replication.stop();
     this.discovery.stop();
+    this.setAside?.stop();
     clearTimeout(this.farewell);
   }
 

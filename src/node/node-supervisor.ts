@@ -280,6 +280,6 @@ function logNewBeginning(logging: Logging, reason: string, aside: string | undef
   const fields = { reason, ...(aside === undefined ? {} : { setAside: aside }) };
   const message =
     'the data of this node can not be relied on: it takes part no more as it was, and asks the others to be taken in ' +
-    'anew';
+    'anew. Keep what it has set aside: that may be the only copy of a stream';
   logging.logger('storage').error(fields, message);
 }

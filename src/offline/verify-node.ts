@@ -9,6 +9,7 @@ import {
   readIdentity,
   readKnownMembers,
   readPlan,
+  setAsideFolders,
 } from '../storage/directory/index.js';
 import { isRemoved } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
@@ -48,9 +49,8 @@ export async function verifyNode(
     const damages: Damage[] = [];
     const notes: string[] = [];
     const identity = await verifyNodeFiles(path, actor, damages, notes);
-    for (const name of await nodeDisk.list(path))
-      if (/^damaged-\d+$/.test(name))
-        notes.push(`${join(path, name)} holds what was damaged when the node began anew; no start reads it`);
+    for (const folder of await setAsideFolders(path))
+      notes.push(`${folder.path} was set aside when the node began anew; it may hold the only copy of a stream`);
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))

@@ -5,6 +5,7 @@ export {
   type NodeIdentity,
   nodePathOf,
   openNodeDirectory,
+  setAsideFolders,
 } from './directory/index.js';
 export {
   BallastFile,

@@ -144,7 +144,7 @@ test(
 );
 
 test(
-  'a stream that had no other replica than on a node that began anew is rescued from what was set aside',
+  'a node that begins anew twice keeps the only copy of a stream, and names the stream until it is rescued',
   withReadyCluster({}, async (cluster) => {
     const run = async (args: readonly string[], input = ''): Promise<string> => {
       const { code, stdout, stderr } = await cluster.command(cluster.node(1), args, { input });
@@ -155,9 +155,26 @@ test(
     const [actor = 0] = (await cluster.client().streams()).find(({ name }) => name === 'logs')?.actorIds ?? [];
     const node = cluster.node(actor);
     await produce(cluster.client({ stream: 'logs' }), 3);
-    await node.kill('SIGKILL');
-    rmSync(join(folderOf(cluster, node), 'groups', '1', 'hard-state'));
-    await cluster.start();
+    await run(['stream', 'create', 'orders', '--replicas', '3']);
+    for (const name of ['pair-a', 'pair-b']) await run(['stream', 'create', name, '--replicas', '2']);
+    const held = (await cluster.client().streams()).filter(({ actorIds }) => actorIds.includes(actor));
+    assert.deepEqual(
+      held.map(({ name }) => name).filter((name) => name.startsWith('pair')),
+      ['pair-b'],
+    );
+    await until('the node has its replicas', () => node.storedGroups().length === 5);
+    const readiness = async (): Promise<string> => (await node.http('/readyz'))?.text ?? '';
+    const named = /damaged-1: [^:]* no majority answers: logs \(group 2\), pair-b \(group 5\)\./;
+    for (let time = 0; time < 2; time++) {
+      await node.kill('SIGKILL');
+      rmSync(join(folderOf(cluster, node), 'groups', '1', 'hard-state'));
+      await cluster.start();
+      assert.ok(readdirSync(folderOf(cluster, node)).includes('damaged-1'));
+      await until('the node names the streams that have lost their majority', async () =>
+        named.test(await readiness()),
+      );
+    }
+    await until('its log names them', () => named.test(readFileSync(node.logPath, 'utf8')));
 
     const rescue = join(cluster.dataDir, '..', 'rescue');
     cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
@@ -166,6 +183,13 @@ test(
     await run(['stream', 'create', 'rescued']);
     await run(['import', '--stream', 'rescued'], dumped.stdout.slice(dumped.stdout.indexOf('\n') + 1));
     assert.equal((await run(['export', '--stream', 'rescued'])).trimEnd().split('\n').length, 3);
+
+    for (const name of ['logs', 'pair-b']) await cluster.client().deleteStream(name);
+    await until('both folders may go', async () =>
+      /damaged-1 takes disk.*damaged-2 takes disk/.test(await readiness()),
+    );
+    for (const name of ['damaged-1', 'damaged-2']) rmSync(join(folderOf(cluster, node), name), { recursive: true });
+    await until('the warnings end', async () => (await readiness()).trim() === '{"ready":true,"reasons":[]}');
   }),
 );
 

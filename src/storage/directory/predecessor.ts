@@ -1,9 +1,16 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, LIMITS } from '../../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, messageOf } from '../../base/index.js';
 import { nodeDisk } from '../level/index.js';
 import type { KnownCluster } from './known-members.js';
-import { groupsPathOf, type NodeIdentity, newIdentity, numbersBehind, type Predecessor } from './node-files.js';
+import {
+  groupIdsAmong,
+  groupsPathOf,
+  type NodeIdentity,
+  newIdentity,
+  numbersBehind,
+  type Predecessor,
+} from './node-files.js';
 
 /*
  * A node that has forgotten a vote, or the end of its log, must not take part
@@ -12,8 +19,8 @@ import { groupsPathOf, type NodeIdentity, newIdentity, numbersBehind, type Prede
  * empty log and another instance, and asks them to let it have the seat of the
  * one that it was:
  *
- * 1. the groups get another name, `damaged-<n>/`, and are kept for whoever
- *    wants to look into them;
+ * 1. the groups get another name, `damaged-<n>/`, and stay until an operator
+ *    removes them: they may be the only copy of a stream (docs/adr/0023);
  * 2. the identity says that this is the successor of the instance before.
  *
  * A crash between the two leaves an identity of a cluster without its groups,
@@ -78,14 +85,30 @@ function isOf(known: KnownCluster, actor: ActorId, found: NodeIdentity | undefin
 /** Step 1. Resolves with where the groups are now; undefined where there were none. */
 async function setGroupsAside(nodePath: string, groupsPath: string): Promise<string | undefined> {
   const earlier = numbersBehind(ASIDE_PREFIX, await nodeDisk.list(nodePath));
-  for (const number of earlier.slice(0, Math.max(0, earlier.length - LIMITS.damagedFolders + 1)))
-    await nodeDisk.remove(join(nodePath, `${ASIDE_PREFIX}${number}`));
   const aside = join(nodePath, `${ASIDE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
   const present = await hasEntries(groupsPath);
   if (present) await nodeDisk.rename(groupsPath, aside);
   await mkdir(groupsPath, { recursive: true, mode: 0o700 });
   await nodeDisk.syncDirectory(nodePath);
   return present ? aside : undefined;
+}
+
+/** The groups that a node had when it began anew. */
+export interface SetAsideFolder {
+  readonly path: string;
+  /** Undefined where the folder can't be read. */
+  readonly groups: readonly GroupId[] | undefined;
+}
+
+/** The oldest comes first. Only names are read, because any file there may be damaged. */
+export async function setAsideFolders(nodePath: string): Promise<SetAsideFolder[]> {
+  const names = await nodeDisk.list(nodePath).catch((error: unknown) => {
+    throw new FlotillaError('INTERNAL', `${nodePath} can't be read: ${messageOf(error)}`, { cause: error });
+  });
+  const paths = numbersBehind(ASIDE_PREFIX, names).map((number) => join(nodePath, `${ASIDE_PREFIX}${number}`));
+  return await Promise.all(
+    paths.map(async (path) => ({ path, groups: await nodeDisk.list(path).then(groupIdsAmong, () => undefined) })),
+  );
 }
 
 async function hasEntries(path: string): Promise<boolean> {

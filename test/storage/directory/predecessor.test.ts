@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../../src/base/index.js';
 import { KnownMembers } from '../../../src/storage/directory/known-members.js';
-import { type NodeDirectory, openNodeDirectory } from '../../../src/storage/index.js';
+import { type NodeDirectory, openNodeDirectory, setAsideFolders } from '../../../src/storage/index.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { append, CLUSTER, groupPath, membersOf, newNode, openNode, RecordChain, scratchDirectory } from '../fixture.js';
 
@@ -52,7 +52,7 @@ test('beginning anew sets the groups aside, and makes the node its own successor
   await again.close();
 });
 
-test('beginning anew keeps only the latest damaged data', async (t) => {
+test('beginning anew keeps what was set aside before', async (t) => {
   const { dir, path } = await memberOfThree(t);
   const directory = await open(dir);
   await directory.beginAnew(new FlotillaError('DATA_LOSS', 'once'));
@@ -67,8 +67,17 @@ test('beginning anew keeps only the latest damaged data', async (t) => {
   await again.close();
   assert.deepEqual(
     (await readdir(path)).filter((name) => name.startsWith('damaged-')),
-    ['damaged-2'],
+    ['damaged-1', 'damaged-2'],
   );
+});
+
+test('a start keeps the groups that were set aside just before a crash', async (t) => {
+  const { dir, path, instance } = await memberOfThree(t);
+  await rename(join(path, 'groups'), join(path, 'damaged-1'));
+  const { identity, close } = await opened(dir);
+  await close();
+  assert.equal(identity.predecessor?.instance, instance);
+  assert.deepEqual(await setAsideFolders(path), [{ path: join(path, 'damaged-1'), groups: [1] }]);
 });
 
 test('a node without peers does not begin anew: it changes nothing, and names the tools', async (t) => {

@@ -1,0 +1,97 @@
+import { type GroupId, LIMITS } from '../base/index.js';
+import { Semaphore } from '../group/index.js';
+import { type CatalogueEntry, streamOf } from '../machine/cluster/index.js';
+import { CLUSTER_GROUP, type Cluster } from './cluster.js';
+import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+
+/** The groups that a node had when it began anew. */
+interface Folder {
+  readonly path: string;
+  /** Undefined where the folder can't be read. */
+  readonly groups: readonly GroupId[] | undefined;
+}
+
+export interface SetAsideWatchOptions extends ReconcilingLoopOptions {
+  readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
+  readonly folders: () => Promise<readonly Folder[]>;
+  /** Whether a majority of the stream confirms a leader. */
+  readonly hasMajority: (stream: CatalogueEntry) => Promise<boolean>;
+}
+
+const GUIDE = 'see "Damaged data" in docs/operating.md';
+
+/**
+ * Tells the operator which streams may depend on the data that this node has set aside, until that is removed. A stream
+ * whose majority confirms a leader has all that it acknowledged. The number of its replicas would not tell: it may have
+ * been moving, or have lost another one.
+ */
+export class SetAsideWatch extends ReconcilingLoop {
+  /** One for each folder. */
+  warnings: readonly string[] = [];
+  private readonly options: SetAsideWatchOptions;
+  /** These groups are not asked again, because the question wakes them. */
+  private readonly confirmed = new Set<GroupId>();
+  private readonly asking = new Semaphore(LIMITS.setAsideStreamsAsked);
+
+  constructor(options: SetAsideWatchOptions) {
+    super(options);
+    this.options = options;
+  }
+
+  protected override get retryMs(): number {
+    return LIMITS.setAsideCheckMs;
+  }
+
+  protected override async step(): Promise<StepOutcome> {
+    const folders = await this.options.folders();
+    // The answers may take long, or never come.
+    if (this.warnings.length !== folders.length) this.tell(folders);
+    if (folders.length === 0) return 'nothing';
+    const { cluster, hasMajority } = this.options;
+    await this.confirm(CLUSTER_GROUP, () => cluster.group.confirmReadIndex().then(() => true));
+    const streams = new Set(folders.flatMap((folder) => this.unconfirmedIn(folder) ?? []));
+    await Promise.all(
+      [...streams].map((entry) => this.asking.run(() => this.confirm(entry.group, () => hasMajority(entry)))),
+    );
+    if (!this.ended.aborted) this.tell(folders);
+    return 'later';
+  }
+
+  private async confirm(group: GroupId, ask: () => Promise<boolean>): Promise<void> {
+    if (this.ended.aborted || this.confirmed.has(group)) return;
+    if (await isTrueInTime(this.options.clock, ask)) this.confirmed.add(group);
+  }
+
+  /** Undefined where that is not known: in a catalogue that lags behind, a stream looks as if it was deleted. */
+  private unconfirmedIn({ groups }: Folder): CatalogueEntry[] | undefined {
+    if (!this.confirmed.has(CLUSTER_GROUP)) return undefined;
+    const { state } = this.options.cluster;
+    return groups?.filter((group) => !this.confirmed.has(group)).flatMap((group) => streamOf(state, group) ?? []);
+  }
+
+  private tell(folders: readonly Folder[]): void {
+    const told = this.warnings;
+    this.warnings = folders.map((folder) => {
+      const streams = this.unconfirmedIn(folder)?.map(({ name, group }) => `${name} (group ${group})`);
+      const warning = warningOf(folder.path, streams);
+      if (!told.includes(warning)) this.options.logger.warn({ setAside: folder.path, streams }, warning);
+      return warning;
+    });
+  }
+}
+
+function warningOf(path: string, streams: readonly string[] | undefined): string {
+  if (streams?.length === 0)
+    return (
+      `${path} takes disk space until you remove it: each of its streams has had a majority since, or is in the ` +
+      `cluster no more; ${GUIDE}`
+    );
+  const keep = `keep ${path}: it may hold the only copy of acknowledged events`;
+  if (streams === undefined) return `${keep}, and this node can't tell yet of which streams; ${GUIDE}`;
+  const named = streams.slice(0, LIMITS.streamsInWarning);
+  const more = streams.length > named.length ? ` and ${streams.length - named.length} more, which the log names` : '';
+  return (
+    `${keep} of these streams, of which no majority answers: ${named.join(', ')}${more}. Where that lasts although ` +
+    `all members run, rescue their events; ${GUIDE}`
+  );
+}
