@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { groupId } from '../src/base/index.js';
 import type { FlotillaClient } from '../src/client/index.js';
 import { parseEventId } from '../src/event/index.js';
 import type { DumpEnd } from '../src/offline/index.js';
@@ -23,11 +24,13 @@ Examples:
 export function dumpCommand(): Command {
   const command = addDirectoryOptions(
     clientCommand('dump', "print a node's copy of a stream, to compare it with another's", HELP),
-  ).option('--through <event>', 'end with this event: its counter, or its id');
+  )
+    .option('--through <event>', 'end with this event: its counter, or its id')
+    .option('--raft-group <number>', 'read the stream from this folder of groups/, without the catalogue');
   return command.action(async () => {
     const settings = new Settings(command);
     const through = settings.parsed('through', endOf);
-    const local = settings.isFlagGiven('data-dir') || settings.isFlagGiven('actor-id');
+    const local = ['data-dir', 'actor-id', 'raft-group'].some((name) => settings.isFlagGiven(name));
     const remote = settings.isFlagGiven('host') || settings.isFlagGiven('port');
     if (local && remote)
       settings.refuse('data-dir', 'a dump is of a directory or of a node that runs (--host, --port), not of both');
@@ -43,6 +46,7 @@ function endOf(text: string): DumpEnd {
 }
 
 async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): Promise<void> {
+  const group = settings.integer('raft-group', 1, Number.MAX_SAFE_INTEGER);
   const [node, ...others] = await nodesMeant(settings);
   if (node === undefined || others.length > 0) {
     const actors = [node, ...others].map((each) => each?.actor).join(', ');
@@ -52,7 +56,7 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
   const { dumpNode } = await import('../src/offline/index.js');
   const output = new Output();
   const { beyondCommit, leftOut } = await dumpNode(
-    { ...node, stream, through },
+    { ...node, stream: group === undefined ? stream : groupId(group), through },
     {
       begin: async ({ incarnation }) => await output.write(headerLine(stream, incarnation)),
       events: async (events) => {

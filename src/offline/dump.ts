@@ -26,7 +26,8 @@ import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-member
 export type DumpEnd = Pick<EventId, 'counter'> & Partial<EventId>;
 
 export interface DumpOptions extends StoppedNodeAddress {
-  readonly stream: string;
+  /** Its name, or its group, which is found without the catalogue. */
+  readonly stream: string | GroupId;
   /**
    * Without it: as far as the node knew its log to be committed. With it also beyond that: whoever says it knows
    * better.
@@ -77,11 +78,11 @@ export async function dumpNode({ stream, through, ...node }: DumpOptions, sink: 
  * nobody else has a say.
  */
 export async function withStoppedStream<Result>(
-  { stream = DEFAULT_STREAM, ...node }: StoppedNodeAddress & { readonly stream?: string },
+  { stream = DEFAULT_STREAM, ...node }: StoppedNodeAddress & { readonly stream?: string | GroupId },
   action: (log: StreamLog, commitIndex: LogIndex) => Promise<Result>,
 ): Promise<Result> {
   return await withHeldNode(node, async (held) => {
-    const group = stream === DEFAULT_STREAM ? DEFAULT_GROUP : await groupNamed(stream, held);
+    const group = typeof stream === 'number' ? stream : await groupNamed(stream, held);
     return await withStoppedGroup(group, held, async (log) => {
       const { memberships, tail, commitIndex } = log.recovered;
       const committed = memberships.map(({ membership }, at) =>
@@ -122,6 +123,7 @@ export function heldClusterState(held: HeldNode): Promise<ClusterState> {
 
 /** By the catalogue, as the node has it. Throws NOT_FOUND where it has no such stream. */
 async function groupNamed(stream: string, held: HeldNode): Promise<GroupId> {
+  if (stream === DEFAULT_STREAM) return DEFAULT_GROUP;
   const entry = streamNamed(await heldClusterState(held), stream);
   if (entry !== undefined && isHeldBy(entry, held.actor)) return entry.group;
   throw new FlotillaError('NOT_FOUND', `stream: this node has no stream ${JSON.stringify(stream)}`);

@@ -180,6 +180,10 @@ test(
     cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
     const dumped = await flotilla(['dump', '-d', rescue, '-A', String(actor), '--stream', 'logs']);
     assert.equal(dumped.code, 0, dumped.stderr);
+    // The damage might as well have been in the catalogue.
+    rmSync(join(rescue, `node-${actor}`, 'groups', '0', 'hard-state'));
+    const byGroup = await flotilla(['dump', '-d', rescue, '--stream', 'logs', '--raft-group', '2']);
+    assert.equal(byGroup.stdout, dumped.stdout, byGroup.stderr);
     await run(['stream', 'create', 'rescued']);
     await run(['import', '--stream', 'rescued'], dumped.stdout.slice(dumped.stdout.indexOf('\n') + 1));
     assert.equal((await run(['export', '--stream', 'rescued'])).trimEnd().split('\n').length, 3);
