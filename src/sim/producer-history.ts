@@ -1,4 +1,4 @@
-import type { ErrorCode, FlotillaError } from '../base/index.js';
+import { type ErrorCode, type FlotillaError, LIMITS } from '../base/index.js';
 import type { BatchHeader, ProducerStamp } from '../event/index.js';
 import { decodeOpenProducer, FIRST_NAMED_EPOCH, isFirstOfUnnamed, UNNAMED_EPOCH } from '../machine/stream/index.js';
 import type { OpenedProducer } from '../stream/index.js';
@@ -90,7 +90,8 @@ export class ProducerHistory {
     const isEarly = epoch === UNNAMED_EPOCH && sequence > 1 && before === 0;
     if (isEarly && (code === 'PRODUCER_EXPIRED' || code === 'SEQUENCE_GAP')) return;
     const producer = this.of(id);
-    if (code === 'PRODUCER_EXPIRED') throw new Violation('a producer is remembered', what);
+    const isRemembered = sequence > producer.batches.length - LIMITS.producerBatches;
+    if (code === 'PRODUCER_EXPIRED' && isRemembered) throw new Violation('a producer is remembered', what);
     if (code === 'PRODUCER_FENCED' && epoch >= producer.epoch)
       throw new Violation('a refusal rests on what is committed', `${what}; its epoch is ${producer.epoch}`);
     if (code === 'SEQUENCE_GAP' && sequence <= before + 1)

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, counter, FlotillaError, LIMITS } from '../../src/base/index.js';
+import { UNNAMED_EPOCH } from '../../src/machine/stream/index.js';
+import { ProducerHistory } from '../../src/sim/producer-history.js';
+import { Violation } from '../../src/sim/violation.js';
+
+test('a stream may forget a batch only where it is older than those that it has to remember', () => {
+  const history = new ProducerHistory();
+  const stamp = { producer: 7, epoch: UNNAMED_EPOCH };
+  const header = { flags: 0, actor: actorId(1), count: 1, timestampMs: 0, bodyLength: 0, bodyChecksum: 0 };
+  const committed = LIMITS.producerBatches + 1;
+  for (let sequence = 1; sequence <= committed; sequence++)
+    history.appended({ ...header, ...stamp, sequence, baseCounter: counter(sequence) });
+  const body = { body: new Uint8Array(0), count: 1, checksum: 0 };
+  const forget = (sequence: number): void =>
+    history.refused({ ...stamp, sequence }, body, new FlotillaError('PRODUCER_EXPIRED', ''), committed);
+  forget(1);
+  assert.throws(() => forget(2), Violation);
+  assert.throws(() => forget(committed + 1), Violation);
+});
