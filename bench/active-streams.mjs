@@ -1,7 +1,7 @@
 // Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
 // Three nodes on loopback. So many streams take events at the same time, each by a client of its own, in turn with
 // one stream that takes the same load: see LOADS. Prints one JSON object for each pair: events a second of all streams
-// together, the ratio to the one stream, and the nodes' processor time.
+// together, the ratio to the one stream, and the nodes' processor time. BENCH_LOADS is a pattern that chooses loads.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
@@ -11,10 +11,16 @@ const SECONDS = Number(process.env.BENCH_SECONDS ?? 5);
 const PAIRS = Number(process.env.BENCH_PAIRS ?? 3);
 const EVENT = { namespace: '/s/a', data: Buffer.alloc(128, 65) };
 const WARMING_PAIRS = 2;
+const CHOSEN = new RegExp(process.env.BENCH_LOADS ?? '');
+const BATCH = Array.from({ length: 480 }, () => EVENT);
 
-/** A caller stays with its stream, or sends each call to the next one: then no two events of a stream come together. */
+/**
+ * A caller stays with its stream, or sends each call to the next one: then no two events of a stream come together.
+ * Only a load with at least as many callers as streams keeps all streams busy at once.
+ */
 const LOADS = {
-  '32 batches of 64 KiB': { events: Array.from({ length: 480 }, () => EVENT), inFlight: 32, stays: false },
+  '32 batches of 64 KiB': { events: BATCH, inFlight: 32, stays: false },
+  '500 batches of 64 KiB': { events: BATCH, inFlight: 500, stays: true },
   '20,000 single events': { events: [EVENT], inFlight: 20_000, stays: true },
   '2,000 single events': { events: [EVENT], inFlight: 2000, stays: true },
   '2,000 single events, scattered': { events: [EVENT], inFlight: 2000, stays: false },
@@ -49,7 +55,7 @@ try {
       // They connect a few at a time, as the programs of a real installation would.
       await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }
-    for (const [name, load] of Object.entries(LOADS))
+    for (const [name, load] of Object.entries(LOADS).filter(([each]) => CHOSEN.test(each)))
       for (let pair = 1 - WARMING_PAIRS; pair <= PAIRS; pair++) {
         const [one, many] = [await measure(cluster, [alone], load), await measure(cluster, clients, load)];
         if (pair > 0)

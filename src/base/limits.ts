@@ -300,8 +300,10 @@ export const LIMITS = {
   writeGroupBytes: 8 * MiB,
   /** A group's part of a write shares the journal's fsync where it is no larger than this. */
   journaledWriteBytes: 16 * KiB,
+  /** The same while many groups are busy. */
+  journaledBatchBytes: 128 * KiB,
   /** The journal is drained when its records take so much memory, and by so many groups beside each write. */
-  journalBytes: 16 * MiB,
+  journalBytes: 32 * MiB,
   groupsFlushedAtOnce: 8,
   /** No replica is made with less free disk space. One takes some 60 KiB, and many come between two measurements. */
   newGroupFreeBytes: 4 * MiB,

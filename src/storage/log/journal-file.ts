@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
@@ -56,6 +56,8 @@ export class JournalFile {
   private readonly marker: MarkerFile<JournalMarker>;
   private readonly records: DiskFile;
   private bytes = 0;
+  /** Serves all frames: new buffers would make V8 collect its whole heap more often. */
+  private buffer = Buffer.alloc(0);
 
   private constructor(options: JournalFileOptions, marker: TwoSlotFile<JournalMarker>, records: DiskFile) {
     this.options = options;
@@ -87,7 +89,10 @@ export class JournalFile {
 
   /** Resolves when they are durable. */
   async append(entries: readonly JournalEntry[]): Promise<void> {
-    const frame = encodeFrame(entries);
+    const length = entries.reduce((sum, { bytes }) => sum + ENTRY_HEADER_BYTES + bytes.byteLength, FRAME_HEADER_BYTES);
+    if (length > this.buffer.byteLength) this.buffer = Buffer.allocUnsafeSlow(length);
+    const frame = this.buffer.subarray(0, length);
+    fillFrame(frame, entries);
     this.records.write(frame, this.bytes);
     await this.records.sync();
     this.bytes += frame.byteLength;
@@ -158,9 +163,7 @@ export function journaledAfter(tail: LogTail, group: GroupId, journaled: Journal
   return lacking;
 }
 
-function encodeFrame(entries: readonly JournalEntry[]): Buffer {
-  const length = entries.reduce((sum, { bytes }) => sum + ENTRY_HEADER_BYTES + bytes.byteLength, 0);
-  const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + length);
+function fillFrame(frame: Buffer, entries: readonly JournalEntry[]): void {
   const view = viewOf(frame);
   let at = FRAME_HEADER_BYTES;
   for (const { group, bytes } of entries) {
@@ -169,9 +172,8 @@ function encodeFrame(entries: readonly JournalEntry[]): Buffer {
     frame.set(bytes, at + ENTRY_HEADER_BYTES);
     at += ENTRY_HEADER_BYTES + bytes.byteLength;
   }
-  view.setUint32(0, length, true);
+  view.setUint32(0, at - FRAME_HEADER_BYTES, true);
   view.setUint32(4, crc32(frame.subarray(FRAME_HEADER_BYTES)), true);
-  return frame;
 }
 
 /** The entries of the frame; undefined where there is no whole one. */

@@ -15,6 +15,12 @@ import { bytesOf, type GroupWrite } from './write-queue.js';
 /** At least so many groups share an fsync: fewer would save too little to be written twice. */
 const SHARING_GROUPS = 3;
 
+/**
+ * Larger writes share it too where so many groups are busy. Each group is seldom written to then, and a write of its
+ * own would cost two fsyncs: one of its log, and one of its marker.
+ */
+const MANY_GROUPS = 8;
+
 /** What a record takes in memory beside its bytes while it waits for its segment. */
 const HELD_RECORD_BYTES = 300;
 
@@ -111,10 +117,14 @@ export class Journal {
 
   /** A large write has enough to fill an fsync of its own, and would be written twice. */
   private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
-    if (writes.length < SHARING_GROUPS || this.isDraining || !this.options.isDiskOk()) return new Set();
-    const small = writes.filter(
-      ({ store, write }) => store.onlyAppends(write) && bytesOf([write]) <= LIMITS.journaledWriteBytes,
+    const areManyBusy = this.mentioned.size >= MANY_GROUPS;
+    const areEnough = areManyBusy || writes.length >= SHARING_GROUPS;
+    if (!areEnough || this.isDraining || !this.options.isDiskOk()) return new Set();
+    const batches = writes.filter(
+      ({ store, write }) => store.onlyAppends(write) && bytesOf([write]) <= LIMITS.journaledBatchBytes,
     );
+    if (areManyBusy || batches.length >= MANY_GROUPS) return new Set(batches);
+    const small = batches.filter(({ write }) => bytesOf([write]) <= LIMITS.journaledWriteBytes);
     return new Set(small.length < SHARING_GROUPS ? [] : small);
   }
 

@@ -63,6 +63,21 @@ test('two groups, large writes and a disk that is short of space do without the 
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
+test('whole batches share the fsync where many groups are busy, and outlive a power cut', async () => {
+  const { node, appendToAll, requireWhole } = await started(8);
+  await appendToAll(LIMITS.journaledBatchBytes);
+  assert.equal(node.disk.find(RECORDS), undefined);
+  await node.step(Number.POSITIVE_INFINITY);
+  await appendToAll(60_000);
+  const before = node.syncs;
+  // The frames share a buffer: longer and shorter ones follow each other.
+  for (const bytes of [70_000, 100, 50_000]) await appendToAll(bytes);
+  assert.ok(node.syncs - before <= 4, `${node.syncs - before} fsyncs for 3 writes`);
+  node.crash(true);
+  await node.until(node.start());
+  await requireWhole();
+});
+
 test('the journal is emptied when it is old, when it is full, and when the node stops', async () => {
   const { node, appendToAll, requireWhole } = await started(20);
   const journalBytes = (): number => {
@@ -75,7 +90,7 @@ test('the journal is emptied when it is old, when it is full, and when the node 
   assert.equal(journalBytes(), 0);
 
   const sizes: number[] = [];
-  for (let write = 0; write < 60; write++) {
+  for (let write = 0; write < 1.2 * (LIMITS.journalBytes / (20 * 15_000)); write++) {
     await appendToAll(15_000);
     sizes.push(journalBytes());
   }
@@ -192,7 +207,7 @@ class BusyGroup {
     // A leader's records of an old term may replace others, too.
     if (lost > 0 && random() < 0.5) this.term++;
     chain.truncate(kept);
-    const bytes = random() < 0.01 ? LIMITS.journaledWriteBytes : 200;
+    const bytes = random() < 0.01 ? LIMITS.journaledBatchBytes : 200;
     const records = chain.addMany(count, { term: this.term, bytes, fill: Math.floor(random() * 256) });
     await this.node.write(this.id, records, this.term, lost > 0 ? kept : undefined);
     this.change = undefined;
