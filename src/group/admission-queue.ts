@@ -14,6 +14,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
   private deferred: { readonly proposal: Proposal<C>; readonly index: LogIndex }[] = [];
   private admission: Admission<C, M>;
   private term: Term | undefined;
+  private appliedIndex: LogIndex | undefined;
 
   constructor(parts: AdmissionQueue<C, M>['parts']) {
     this.parts = parts;
@@ -61,7 +62,8 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
 
   /** Records up to `index` have taken effect. True where more can be decided by that. */
   applied(index: LogIndex): boolean {
-    this.admission.applied(index);
+    if (index !== this.appliedIndex) this.admission.applied(index);
+    this.appliedIndex = index;
     if (!this.deferred.some((each) => each.index <= index)) return false;
     const ready = this.deferred.filter((each) => each.index <= index);
     this.deferred = this.deferred.filter((each) => each.index > index);

@@ -30,7 +30,7 @@ export class CacheBudget {
     this.caches.add(cache);
   }
 
-  /** A tail is needed no more; it is empty. */
+  /** A tail is empty: it has nothing to give until it is used again. */
   left(cache: RecordCache): void {
     if (this.latest === cache) this.latest = undefined;
     this.caches.delete(cache);
@@ -43,12 +43,14 @@ export class CacheBudget {
 
   /** Lets caches give up what is above the bound, as far as they can. */
   enforce(): void {
+    if (this.size <= this.capacityBytes) return;
     for (const cache of this.caches) {
       while (this.size > this.capacityBytes) {
         const freed = cache.evictOldest();
         if (freed === 0) break;
         this.size -= freed;
       }
+      if (cache.bytes === 0) this.left(cache);
       if (this.size <= this.capacityBytes) return;
     }
   }

@@ -87,3 +87,16 @@ test('the budget is always what all caches weigh, and is kept where all is durab
     }),
   );
 });
+
+test('a tail that has given all is not asked again until it is used again', (t) => {
+  const budget = new CacheBudget(2 * WEIGHT);
+  const [idle, busy] = [new Group(budget), new Group(budget)];
+  idle.append(1);
+  busy.append(2);
+  const asked = t.mock.method(idle.cache, 'evictOldest');
+  busy.append(1);
+  assert.equal(asked.mock.callCount(), 0);
+  idle.append(1);
+  busy.append(2);
+  assert.deepEqual([idle.held, busy.held], [0, 2]);
+});
