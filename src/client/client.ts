@@ -82,9 +82,9 @@ export class FlotillaClient implements AsyncDisposable {
     // Each call that is under way listens.
     setMaxListeners(0, this.closing.signal);
     this.context = {
-      ...contextOf(options),
       closing: this.closing.signal,
       onConnected: (address) => void this.members.connected(address),
+      ...contextOf(options),
     };
     this.members = new LearnedMembers(this.context);
     this.access = new Access(this.context);

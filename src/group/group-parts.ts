@@ -88,13 +88,13 @@ export function partsOf<C extends Command, M extends StateMachine>({
     configurations: recovered.memberships.map(({ index, membership }) => ({ index, configuration: membership })),
   });
   const log = new HotLog(stored, options.cache, options.observer);
-  const parts = { ...options, core, stored, log, inbox: new Inbox() };
+  const parts = { core, stored, log, inbox: new Inbox(), ...options };
   return {
-    ...parts,
     time: new GroupTime(parts),
     state: new AppliedState<M>(parts),
     readIndexes: new ReadIndexes(parts, Math.floor(options.random() * 2 ** 40)),
     committed: new IndexWaiters(recovered.commitIndex),
     roles: new RoleWaiters(),
+    ...parts,
   };
 }

@@ -329,10 +329,10 @@ function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElec
   const hosted = (group: GroupId): HostedStream => ({
     group,
     observer: {
+      appended: ({ bytes }) => space.take(bytes.byteLength),
       ...observeGroup(self.actor, metrics, raftLogger, group, (term) =>
         onElected(term, streamOf(replication.cluster.state, group)?.name),
       ),
-      appended: ({ bytes }) => space.take(bytes.byteLength),
     },
     streamObserver: observeStream(metrics, raftLogger, group),
     webhooks,

@@ -73,7 +73,7 @@ export class ConnectionBudgets {
       for (const each of [share, ...ofAddress]) each.calls += calls;
     };
     count(1);
-    return { ...budgets, ended: () => count(-1) };
+    return { ended: () => count(-1), ...budgets };
   }
 
   close(): void {

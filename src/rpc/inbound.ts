@@ -235,7 +235,6 @@ export class Inbound {
     }
     const { sentAfterMs } = connection;
     const inbound = new InboundStream({
-      ...method,
       stream,
       caller,
       credentials,
@@ -245,6 +244,7 @@ export class Inbound {
       connection: session,
       sentAfterMs,
       clusterId,
+      ...method,
     });
     const id = String(++this.lastStream);
     this.streams.set(id, inbound);
@@ -279,7 +279,7 @@ export class Inbound {
     const { authorization, hasClusterKey } = credentials;
     const isProtected = this.security !== UNPROTECTED;
     if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey) return NOBODY;
-    const caller = this.metered({ ...this.security.authenticate(credentials), address });
+    const caller = this.metered({ address, ...this.security.authenticate(credentials) });
     if (admits !== 'nodes' || hasClusterKey || !isProtected) return caller;
     throw new FlotillaError('PERMISSION_DENIED', 'only nodes with the key of this cluster may call this');
   }

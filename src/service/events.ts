@@ -126,7 +126,7 @@ export class EventUseCases {
     intake.requireOpen();
     metrics.produceStreams.inc();
     try {
-      await intake.trackSession(new ProduceSession({ ...this.options, caller, call }));
+      await intake.trackSession(new ProduceSession({ caller, call, ...this.options }));
     } finally {
       metrics.produceStreams.dec();
     }

@@ -40,11 +40,11 @@ export class StreamHost {
 
   /** Adds a stream with a group that is in the storage. */
   add(hosted: HostedStream): Stream {
-    const { groups, storage, transport } = this.options;
+    const { groups, storage, transport, clock, random, onFatal } = this.options;
     const group = groups.add(hosted, { kind: STREAM_KIND, toLeader: transport });
     const { deadlines, electionTimeoutMs } = groups;
-    const shared = { ...this.options, budget: this.budget, deadlines, electionTimeoutMs };
-    const stream = new Stream({ ...shared, ...hosted, group, stored: storage.group(group.id) });
+    const shared = { random, onFatal, budget: this.budget, deadlines, electionTimeoutMs };
+    const stream = new Stream({ clock, ...shared, ...hosted, group, stored: storage.group(group.id) });
     this.streams.set(group.id, stream);
     return stream;
   }

@@ -55,11 +55,11 @@ export class BatchSender implements ProduceLinkEvents {
     this.numbering = numberingOf(this.pending);
     this.window = this.widestWindow;
     this.keeper = new LinkKeeper({
-      ...context,
       openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
       onUnreachable: (error) => this.rejectAll(error),
+      ...context,
     });
     this.answers = new AnswerWatch(
       () => this.keeper.overdueMs,

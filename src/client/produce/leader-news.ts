@@ -14,7 +14,7 @@ export class LeaderNews {
   }
 
   told(link: ProduceLink, notice: Notice): void {
-    this.last.set(link, { ...notice, isNew: this.isChange(link, notice.address) });
+    this.last.set(link, { isNew: this.isChange(link, notice.address), ...notice });
   }
 
   acknowledged(link: ProduceLink): void {

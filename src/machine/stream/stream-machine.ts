@@ -45,7 +45,7 @@ interface State {
   /** Where log time was set back, ascending by index and by time. */
   corrections: readonly LogTimeCorrection[];
   /** Undefined until a record has set them, if only to nothing. */
-  settings?: StreamSettings;
+  settings: StreamSettings | undefined;
   /** Undefined where the stream asks nothing of its events. */
   validation: Validation | undefined;
   begin: LogBegin;
@@ -103,7 +103,7 @@ export class StreamMachine implements StateMachine {
     const begin = { firstCounter: counter(1), index: logIndex(0) };
     const place = { index: logIndex(0), nextCounter: counter(1), timeMs: 0, producersMs: 0 };
     return new StreamMachine(
-      { ...place, corrections: [], validation: undefined, begin, channels: [] },
+      { ...place, corrections: [], settings: undefined, validation: undefined, begin, channels: [] },
       new ProducerTable(),
     );
   }
@@ -122,9 +122,10 @@ export class StreamMachine implements StateMachine {
       producers = rest;
       return { ...group, ...decodeContent<Pick<ConsumerGroup, 'attempts'>>('the attempts of a webhook', attempts) };
     });
-    const { producersMs = state.timeMs, corrections = [], validation, channels = [] } = state;
+    const { index, nextCounter, timeMs, settings, validation, begin } = state;
+    const { producersMs = timeMs, corrections = [], channels = [] } = state;
     return new StreamMachine(
-      { ...state, producersMs, corrections, validation, channels },
+      { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels },
       ProducerTable.decode(producers),
       groups && new ConsumerGroups(all, groups.generation),
     );

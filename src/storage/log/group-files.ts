@@ -123,7 +123,7 @@ export async function openGroup(
     await marker.writeOlder({ ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence });
     const state = (await log.checkpoints.recover(commitIndex)).encode();
     const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
-    const all = { ...recovered, hardState: hardState.current, commitIndex, state, ...(deletedLog && { deletedLog }) };
+    const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...(deletedLog && { deletedLog }) };
     return new GroupStore({ recovered: all, hardState, marker, log }, settings);
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));

@@ -52,7 +52,7 @@ export class HardStateFile {
 
   /** Notes the start that has opened it now. Resolves when both copies are durable. */
   async stamp(boot: number): Promise<void> {
-    if (boot > this.lastBoot) await this.slots.writeBoth({ ...this.current, boot });
+    if (boot > this.lastBoot) await this.slots.writeBoth({ boot, ...this.current });
   }
 
   holds({ term: ofState, vote }: HardState): boolean {
@@ -68,7 +68,7 @@ export class HardStateFile {
       state.term > termNow || vote === undefined,
       `a second vote in term ${termNow}: ${vote} has it, and ${state.vote ?? 'none'} was to be written`,
     );
-    await this.slots.writeBoth({ ...state, boot: this.lastBoot });
+    await this.slots.writeBoth({ boot: this.lastBoot, ...state });
   }
 
   async close(): Promise<void> {
