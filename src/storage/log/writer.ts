@@ -109,8 +109,7 @@ export class Writer {
     // A marker may have failed beside this write.
     if (this.failure !== undefined) return;
     for (const call of calls) call.resolve();
-    // Streams that share a load fill their segments at about the same time, and all writes wait meanwhile.
-    await Promise.all(writes.map(({ store }) => store.log.rollIfFull()));
+    for (const { store } of writes) await store.log.rollIfFull();
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
     // A table that finds no space would end all writes to its database.
