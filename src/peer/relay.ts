@@ -41,6 +41,8 @@ export class OutboundRelay {
   /** The other side was not the node that was wanted. */
   private refusal: FlotillaError | undefined;
   private isSent = false;
+  /** A call is reset a little after its end was told: the other side's headers may still come in between. */
+  private isGivenUp = false;
   private onSent: () => void = () => undefined;
   private readonly sent = new Promise<void>((resolve) => {
     this.onSent = resolve;
@@ -51,6 +53,7 @@ export class OutboundRelay {
     this.options = options;
     this.stream = client.duplex('relay', { metadata: handshake.metadata, signal });
     const prove = (): void => {
+      if (this.isGivenUp) return;
       this.isSent = true;
       const request = encodePlainData(call.request);
       void this.stream.send({ proof: handshake.proof(vouchers()), call: { ...call, request }, said: NOTHING });
@@ -84,6 +87,7 @@ export class OutboundRelay {
     try {
       await this.stream.receive(({ said }) => onAnswer(decodePlainData(said)));
     } catch (error) {
+      this.isGivenUp = true;
       const failure = this.refusal ?? error;
       if (!(failure instanceof FlotillaError)) throw failure;
       if (this.isSent && !NOTHING_DONE.has(failure.code)) throw failure;
