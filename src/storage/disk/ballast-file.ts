@@ -90,6 +90,11 @@ export class BallastFile {
     return Math.max(0, this.wanted - this.size);
   }
 
+  /** What the journal's records take when they go into their segments. */
+  get journaledBytes(): number {
+    return this.replayBytes;
+  }
+
   /** Next to nothing was free when the disk was last measured. */
   get isTight(): boolean {
     return this.isScarce;

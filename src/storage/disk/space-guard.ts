@@ -73,11 +73,12 @@ export class SpaceGuard {
   }
 
   /**
-   * What the disk has left, less what is on its way there, and less what the
+   * What the disk has left, less what is on its way there or has to be written once more, and less what the
    * ballast lacks: what a start was given of it is for reading, not for events.
    */
   get freeBytes(): number {
-    return this.measuredFree - (this.taken - this.seen) - this.options.ballast.missingBytes;
+    const { journaledBytes, missingBytes } = this.options.ballast;
+    return this.measuredFree - (this.taken - this.seen) - journaledBytes - missingBytes;
   }
 
   /** The free space below which it is too little. */

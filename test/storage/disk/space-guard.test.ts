@@ -71,6 +71,16 @@ test('what is taken in counts as gone at once, and no longer when the file syste
   assert.equal(guard.freeBytes, before - MiB, 'it was truncated before it was written');
 });
 
+test('the disk is low while the records of the journal still fit into their segments', async (t) => {
+  const { guard, disk, look, ballast } = await guarded(t, 100 * MiB);
+  await ballast.coverJournal(12 * MiB);
+  disk.freeBytes = 22 * MiB;
+  await look();
+  assert.equal(guard.pressure, 'low');
+  ballast.journalClosed();
+  assert.equal(guard.pressure, 'ok');
+});
+
 test('a change is told as soon as what was taken in makes it', async (t) => {
   const { guard } = await guarded(t, 12 * MiB);
   const changes: string[] = [];
