@@ -102,6 +102,8 @@ export const TIME_LIMITS = {
   clientOverdueMs: 800,
   /** … but so long at most, and for so long, where answers take longer: see AnswerTimeout. */
   clientOverdueMsMax: 10_000,
+  /** A leader that owes a producer an answer tells it so often that it still leads: well before that is overdue. */
+  busyNoticeMs: 500,
   /** Between the attempts of a client; doubles from the first to the second. */
   clientBackoffMinMs: 25,
   clientBackoffMaxMs: 250,

@@ -5,6 +5,7 @@ import type { Metrics } from '../telemetry/index.js';
 import { authorize } from './authorize.js';
 import type { Calls } from './calls.js';
 import type { Intake, NewBatch } from './intake.js';
+import { OwedAnswers } from './owed-answers.js';
 import { PassedOnProducer } from './passed-on-sessions.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
 import { countEvents } from './rate-limits.js';
@@ -43,6 +44,7 @@ export class ProduceSession {
   private readonly options: ProduceSessionOptions;
   private openBatches = 0;
   private openBytes = 0;
+  private readonly owed = new OwedAnswers(() => this.repeatLeader());
   /** Each is told when one more batch is settled. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
@@ -175,6 +177,7 @@ export class ProduceSession {
     const { body } = batch;
     this.openBatches++;
     this.openBytes += body.body.byteLength;
+    this.owed.begin();
     try {
       const place = await proposed(this.options.caller, stream, batch);
       const receipt = await this.options.intake.receiptFor(stream, body, place);
@@ -192,6 +195,7 @@ export class ProduceSession {
   private hasSettled(bytes: number): void {
     this.openBatches--;
     this.openBytes -= bytes;
+    this.owed.answered(this.openBatches);
     while (this.waiting.length > 0) this.waiting.shift()?.();
     this.endBehindRefusal();
   }
@@ -255,12 +259,18 @@ export class ProduceSession {
     }
   }
 
-  private async announceLeader(stream: Stream): Promise<void> {
+  /** Only the leader can say that no other node would be quicker. */
+  private repeatLeader(): void {
+    if (this.route === ELSEWHERE || this.stream?.group.role !== 'leader') return;
+    this.announceLeader(this.stream, { evenIfTold: true }).catch(this.endWith);
+  }
+
+  private async announceLeader(stream: Stream, { evenIfTold = false } = {}): Promise<void> {
     const { streams, caller } = this.options;
     const { leader, self } = stream.group;
     const [address, members] = [streams.leaderAddress(stream), streams.memberAddresses()];
     const news = [leader, address, ...members].join(' ');
-    if (leader === undefined || address === undefined || news === this.told?.news) return;
+    if (leader === undefined || address === undefined || (news === this.told?.news && !evenIfTold)) return;
     this.told = { leader, news };
     const isThisNode = leader === self && caller.via === undefined;
     await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });

@@ -142,6 +142,35 @@ test('a batch for the next leader waits for the last one, and is not taken in be
     assert.deepEqual(await cluster.eventsOf(3), []);
   }));
 
+for (const [leader, who, repeats] of [
+  [2, 'the leader says again and again that it leads', 2],
+  [1, 'a follower says nothing', 0],
+] as const)
+  test(`while a batch waits for its commit, ${who}`, (context) =>
+    withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
+      let nowMs = 0;
+      context.mock.method(performance, 'now', () => nowMs);
+      context.mock.timers.enable({ apis: ['setTimeout'] });
+      const toldAfter = (ms: number): unknown[] => {
+        nowMs += ms;
+        context.mock.timers.tick(ms);
+        return told().slice(1);
+      };
+      await cluster.elect(leader);
+      cluster.holds = ({ from }) => from === leader;
+      ask(1);
+      await cluster.settle();
+      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs - 1), []);
+      toldAfter(1);
+      const notices = Array.from({ length: repeats }, () => 'leader');
+      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs), notices);
+      cluster.deliver();
+      await cluster.commitIsKnown();
+      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs), [...notices, 'receipt']);
+      context.mock.timers.reset();
+      stream.ask({ requestId: '2', batch: new FlotillaError('NO_LEADER', 'the test is over') });
+    }));
+
 test('a stream that has refused a batch ends when its replica goes, although no leader is known', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, ask }) => {
     ask(1);

@@ -23,6 +23,14 @@ export class AnswerWatch {
     }, ms / 2);
   };
 
+  /** The leader is at work on what is under way: the time begins anew. What was late stays so. */
+  extend(): void {
+    if (this.timer === undefined) return;
+    clearTimeout(this.timer);
+    this.timer = undefined;
+    this.begin();
+  }
+
   /** An answer has come, or none is waited for any more. */
   end(): void {
     clearTimeout(this.timer);

@@ -98,7 +98,7 @@ export class BatchSender implements ProduceLinkEvents {
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
     const batch = this.answered(requestId);
     if (batch === undefined) return;
-    this.keeper.succeeded();
+    this.keeper.succeeded({ wasSentBefore: batch.maybeProposed });
     this.news.acknowledged(link);
     this.lastError = undefined;
     this.window = this.widestWindow;
@@ -134,6 +134,7 @@ export class BatchSender implements ProduceLinkEvents {
     const hasChanged = this.news.isChange(link, address);
     if (hasChanged && this.leavesLateLeader(link)) return;
     this.news.told(link, { address, isThisNode });
+    if (!hasChanged) this.answers.extend();
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node has passed on what is in flight to the former leader, which may never answer.
     this.answers.end();

@@ -88,10 +88,10 @@ export class LinkKeeper {
     if (this.state.name === 'idle') void this.connect();
   }
 
-  /** The node takes batches. */
-  succeeded(): void {
+  /** The node takes batches. A quick answer to one that was sent before says nothing of its speed (Karn's rule). */
+  succeeded({ wasSentBefore = false } = {}): void {
     this.backOff.succeeded();
-    this.answerTimeout.answered();
+    if (!wasSentBefore) this.answerTimeout.answered();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
     // No node names the same leader twice: one that was avoided is followed when its time is over.

@@ -211,3 +211,16 @@ test('a leader that was silent is followed again in time, though no node names i
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1']);
   assert.equal(scene.keeper.open, back);
 });
+
+test('answers get more time where only batches that were sent again are answered in time', (context) => {
+  const timeAfter = (wasSentBefore: boolean): number => {
+    const { keeper } = new Scene(context, 'a:1', 'b:1');
+    for (const address of ['a:1', 'b:1']) {
+      keeper.silent(new FakeLink(address));
+      keeper.succeeded({ wasSentBefore });
+    }
+    context.mock.timers.reset();
+    return keeper.overdueMs;
+  };
+  assert.equal(timeAfter(true), 3 * timeAfter(false));
+});

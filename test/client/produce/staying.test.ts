@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../../../src/base/index.js';
 import { clientOf, cluster, only } from '../../support/fake-cluster.js';
+import type { FakeNode } from '../../support/fake-node.js';
 
 const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
 
@@ -14,6 +15,36 @@ test('a leader that loses its place while it owes an answer is not asked again',
   first.onBatch = (_, position) =>
     position === 0 ? sleep(LIMITS.clientOverdueMs, { failure: { code: 'NOT_LEADER' } }) : 'append';
   const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
+  assert.equal(receipt.eventId.actor, 2);
+});
+
+/** The first of two nodes leads, and says so while a batch waits: so many times, and then comes the verdict. */
+async function busyLeader(notices: number, verdict: 'append' | 'ignore'): Promise<FakeNode[]> {
+  const { nodes } = await cluster(2);
+  const first = only(nodes);
+  const leader = { actorId: 1, address: first.address, members: [] };
+  first.leader = leader;
+  first.onBatch = async () => {
+    for (let notice = 0; notice < notices; notice++) {
+      await sleep(LIMITS.busyNoticeMs / 2);
+      first.announce(leader);
+    }
+    return verdict;
+  };
+  return nodes;
+}
+
+test('a producer waits for a leader that says that it is busy, and sends nothing twice', async () => {
+  const nodes = await busyLeader(8, 'append');
+  await clientOf(nodes).produce({ namespace: '/a' });
+  assert.deepEqual(
+    nodes.map(({ received }) => received.length),
+    [1, 0],
+  );
+});
+
+test('a producer leaves a busy leader that falls silent', async () => {
+  const receipt = await clientOf(await busyLeader(1, 'ignore')).produce({ namespace: '/a' });
   assert.equal(receipt.eventId.actor, 2);
 });
 
