@@ -9,7 +9,7 @@ import type { LogRecord } from '../wire/index.js';
  */
 export class CacheBudget {
   private readonly capacityBytes: number;
-  /** The least recently used first. */
+  /** Those that may have something to give, the least recently used first. */
   private readonly caches = new Set<RecordCache>();
   private latest: RecordCache | undefined;
   private size = 0;
@@ -30,10 +30,15 @@ export class CacheBudget {
     this.caches.add(cache);
   }
 
-  /** A tail is empty: it has nothing to give until it is used again. */
+  /** A tail has nothing to give until it is used again, or more of it is durable. */
   left(cache: RecordCache): void {
     if (this.latest === cache) this.latest = undefined;
     this.caches.delete(cache);
+  }
+
+  /** More of a tail is durable. */
+  mayGive(cache: RecordCache): void {
+    if (!this.caches.has(cache)) this.used(cache);
   }
 
   /** A tail has grown, or shrunk by itself. */
@@ -50,8 +55,10 @@ export class CacheBudget {
         if (freed === 0) break;
         this.size -= freed;
       }
-      if (cache.bytes === 0) this.left(cache);
-      if (this.size <= this.capacityBytes) return;
+      const isKept = this.size <= this.capacityBytes;
+      // Or each turn of each group would ask hundreds of tails that wait for their writes.
+      if (!isKept || cache.bytes === 0) this.left(cache);
+      if (isKept) return;
     }
   }
 }
@@ -184,6 +191,7 @@ export class RecordCache {
 
   /** The records up to this one are durable: here, and in the other groups, the oldest go until the bound is kept. */
   evict(durableIndex: LogIndex): void {
+    if (durableIndex > this.durableIndex) this.budget.mayGive(this);
     this.durableIndex = durableIndex;
     this.budget.enforce();
   }

@@ -58,6 +58,16 @@ test('evict keeps the bound, and never lets go of what is not durable', () => {
   assert.equal(cache.slice(logIndex(8), logIndex(10), 10_000)?.length, 3);
 });
 
+test('tails that wait for their writes are asked to give once, and again when those are durable', (context) => {
+  const budget = new CacheBudget(WEIGHT);
+  const caches = Array.from({ length: 100 }, () => cacheOf(recordsOf([1]), WEIGHT, budget));
+  const asked = context.mock.method(RecordCache.prototype, 'evictOldest');
+  for (const cache of caches) cache.evict(logIndex(0));
+  assert.equal(asked.mock.callCount(), caches.length);
+  for (const cache of caches) cache.evict(logIndex(1));
+  assert.equal(budget.bytes, WEIGHT);
+});
+
 test('truncateAfter removes the end, also below what is cached', () => {
   const records = recordsOf(new Array(6).fill(1));
   const cache = cacheOf(records, 3 * WEIGHT);
