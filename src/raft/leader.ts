@@ -251,7 +251,7 @@ export function handleHeartbeatResult(
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   notePressure(progress, message);
   progress.giveUpSnapshot(server.nowMs - server.settings.electionTimeoutMs);
-  if (progress.owesAnswer(server.nowMs - server.settings.heartbeatIntervalMs)) askWhatArrived(server, from, progress);
+  if (progress.takeOverdue(server.nowMs, server.settings)) askWhatArrived(server, from, progress);
   confirmReads(server, role);
   followerAnswered(server, role, from, message);
 }

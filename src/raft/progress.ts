@@ -7,6 +7,11 @@ export interface ReplicationWindow {
   readonly messages: number;
 }
 
+interface Timing {
+  readonly heartbeatIntervalMs: number;
+  readonly electionTimeoutMs: number;
+}
+
 interface InFlight {
   readonly lastIndex: LogIndex;
   readonly bytes: number;
@@ -44,6 +49,8 @@ export class Progress {
   private inFlight: InFlight[] = [];
   /** Since when the oldest message in flight is the next one to be answered. */
   private unansweredSinceMs = 0;
+  /** When the follower was last asked for such an answer. */
+  private askedMs = Number.NEGATIVE_INFINITY;
   private inFlightBytes = 0;
 
   constructor(nextIndex: LogIndex, nowMs: number, linkOpen: boolean) {
@@ -153,11 +160,16 @@ export class Progress {
     this.probeFrom(logIndex(this.matchIndex + 1));
   }
 
-  /** Whether the follower has owed an answer to an append since before then. */
-  owesAnswer(beforeMs: number): boolean {
-    const pipelined = this.inFlight.length > 0 ? this.unansweredSinceMs : undefined;
-    const sinceMs = this.state === 'probe' ? this.probeSentAtMs : pipelined;
-    return sinceMs !== undefined && sinceMs < beforeMs;
+  /**
+   * Whether it is time to ask for the answer to an append. A probe is often lost: the replica may not be made yet. A
+   * pipeline is more often slow than broken, and to ask with each heartbeat would add to the load that slows it.
+   */
+  takeOverdue(nowMs: number, { heartbeatIntervalMs, electionTimeoutMs }: Timing): boolean {
+    if (this.state === 'probe') return (this.probeSentAtMs ?? nowMs) < nowMs - heartbeatIntervalMs;
+    if (this.inFlight.length === 0 || this.unansweredSinceMs >= nowMs - heartbeatIntervalMs) return false;
+    if (this.askedMs >= nowMs - electionTimeoutMs / 2) return false;
+    this.askedMs = nowMs;
+    return true;
   }
 
   /** A snapshot of which the follower has not spoken since before then is begun anew: a piece of it may be lost. */

@@ -73,24 +73,30 @@ test('isCurrentRefusal ignores answers to what was sent before', () => {
   assert.equal(streaming.isCurrentRefusal(logIndex(6)), true);
 });
 
-test('a follower owes an answer to what was sent before, in a probe as in a stream', () => {
-  const probing = new Progress(logIndex(6), 0, true);
-  assert.equal(probing.owesAnswer(101), false);
-  probing.sent(logIndex(6), 10, 100);
-  assert.equal(probing.owesAnswer(100), false, 'not yet');
-  assert.equal(probing.owesAnswer(101), true);
+const TIMING = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 };
 
+test('the answer to a probe is overdue after a heartbeat interval, and from then on', () => {
+  const probing = new Progress(logIndex(6), 0, true);
+  assert.equal(probing.takeOverdue(201, TIMING), false);
+  probing.sent(logIndex(6), 10, 100);
+  assert.deepEqual(
+    [200, 201, 202].map((nowMs) => probing.takeOverdue(nowMs, TIMING)),
+    [false, true, true],
+  );
+});
+
+test('the answer to a pipeline is overdue as soon, but only once in half of an election time-out', () => {
   const streaming = replicating(5);
+  const overdue = (...timesMs: number[]): number[] => timesMs.filter((ms) => streaming.takeOverdue(ms, TIMING));
   streaming.sent(logIndex(6), 10, 100);
   streaming.sent(logIndex(7), 10, 150);
-  assert.equal(streaming.owesAnswer(101), true);
-  streaming.acknowledged(logIndex(6), 160);
-  assert.equal(streaming.owesAnswer(160), false, 'it gets on');
-  assert.equal(streaming.owesAnswer(161), true);
-  streaming.acknowledged(logIndex(7), 170);
-  assert.equal(streaming.owesAnswer(9000), false);
+  assert.deepEqual(overdue(200, 201, 301, 701, 702), [201, 702]);
+  streaming.acknowledged(logIndex(6), 1500);
+  assert.deepEqual(overdue(1600, 1601), [1601], 'it gets on');
+  streaming.acknowledged(logIndex(7), 2100);
+  assert.deepEqual(overdue(9000), []);
   streaming.sent(logIndex(8), 10, 9000);
-  assert.equal(streaming.owesAnswer(8500), false, 'the time in which nothing was under way does not count');
+  assert.deepEqual(overdue(9100), [], 'the time in which nothing was under way does not count');
 });
 
 test('a snapshot of which nothing is heard is begun anew', () => {
