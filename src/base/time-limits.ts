@@ -9,8 +9,10 @@ export const TIME_LIMITS = {
   markerSyncMs: 50,
   /** The journal is drained when its first record is so old. */
   journalAgeMs: 10_000,
-  /** How long a follower may not know of a commit that no append has told it of. */
+  /** How long a follower may not know of a commit that no append has told it of … */
   commitNoticeMs: 5,
+  /** … and how much longer where many groups are awake. */
+  commitNoticePeriodMs: 25,
   /** How long a node waits, after it stopped leading, for the fate of what it had proposed. */
   outcomeWaitMs: 2000,
   /** The same where it stopped because no majority answered: it will hardly hear of that. */

@@ -1,3 +1,4 @@
+import { LIMITS } from '../base/index.js';
 import type { Clock, Timer } from './ports.js';
 
 /** One of those that share a timer: called back when its time has come. */
@@ -38,6 +39,7 @@ export class Deadlines {
   private readonly entries = new Set<Entry>();
   private running: { readonly timer: Timer; readonly firesMs: number } | undefined;
   private runsDue = false;
+  /** Groups whose consensus has a deadline. */
   private groupsDue = 0;
 
   constructor(clock: Clock, lateMs: number) {
@@ -45,9 +47,12 @@ export class Deadlines {
     this.lateMs = lateMs;
   }
 
-  /** Groups whose consensus has a deadline. */
-  get awakeGroups(): number {
-    return this.groupsDue;
+  /**
+   * Puts a time off to the next multiple of a period where many groups are awake. What they send is then due together,
+   * and shares its frames.
+   */
+  gathered(dueMs: number, periodMs: number): number {
+    return this.groupsDue > LIMITS.awakeGroups ? Math.ceil(dueMs / periodMs) * periodMs : dueMs;
   }
 
   /** `isOfGroup`: it is that of a group's consensus, and not of what runs on the group. */

@@ -353,10 +353,9 @@ export class Group<C extends Command, M extends StateMachine> {
   /** Heartbeats of hundreds of groups would leave a node no time for the work that lets them quiesce. */
   private get nextDeadlineMs(): number {
     const { core, deadlines, settings } = this.parts;
-    if (core.role !== 'leader' || deadlines.awakeGroups <= LIMITS.awakeGroups) return core.nextDeadlineMs;
     const periodMs = settings.electionTimeoutMs / LIMITS.leastHeartbeatsPerTimeout;
-    if (periodMs <= settings.heartbeatIntervalMs) return core.nextDeadlineMs;
-    return Math.ceil(core.nextDeadlineMs / periodMs) * periodMs;
+    if (core.role !== 'leader' || periodMs <= settings.heartbeatIntervalMs) return core.nextDeadlineMs;
+    return deadlines.gathered(core.nextDeadlineMs, periodMs);
   }
 
   private carryOut(): void {

@@ -1,9 +1,9 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import type { AppendPlan, OwnEntry, PersistStep } from '../raft/index.js';
 import { encodeMembership, entryInfoOf, type LogRecord } from '../wire/index.js';
+import type { Deadline } from './deadlines.js';
 import type { GroupParts } from './group-parts.js';
 import { membershipOf } from './members.js';
-import type { Timer } from './ports.js';
 import type { Snapshots } from './snapshots.js';
 
 /**
@@ -13,15 +13,20 @@ import type { Snapshots } from './snapshots.js';
 export class Replicator {
   private readonly parts: Pick<
     GroupParts,
-    'group' | 'core' | 'log' | 'storage' | 'clock' | 'transport' | 'observer' | 'inbox'
+    'group' | 'core' | 'log' | 'storage' | 'clock' | 'deadlines' | 'transport' | 'observer' | 'inbox'
   >;
   private readonly snapshots: Snapshots;
   private readonly reading = new Set<ActorId>();
-  private noticeTimer: Timer | undefined;
+  private readonly notices: Deadline;
+  private areNoticesPlanned = false;
 
   constructor(parts: Replicator['parts'], snapshots: Snapshots) {
     this.parts = parts;
     this.snapshots = snapshots;
+    this.notices = parts.deadlines.add(() => {
+      this.areNoticesPlanned = false;
+      parts.inbox.post(() => parts.core.sendCommitNotices());
+    });
   }
 
   /** Makes the record of an entry that consensus has appended by itself. */
@@ -53,16 +58,14 @@ export class Replicator {
    * little later: as much as a message to each for every entry would cost, and no receipt waits for it.
    */
   planCommitNotices(): void {
-    const { core, clock, inbox } = this.parts;
-    if (this.noticeTimer !== undefined || !core.owesCommitNotices) return;
-    this.noticeTimer = clock.after(LIMITS.commitNoticeMs, () => {
-      this.noticeTimer = undefined;
-      inbox.post(() => core.sendCommitNotices());
-    });
+    const { core, clock, deadlines } = this.parts;
+    if (this.areNoticesPlanned || !core.owesCommitNotices) return;
+    this.areNoticesPlanned = true;
+    this.notices.set(deadlines.gathered(clock.nowMs() + LIMITS.commitNoticeMs, LIMITS.commitNoticePeriodMs));
   }
 
   stop(): void {
-    this.noticeTimer?.cancel();
+    this.notices.cancel();
   }
 
   private async write(step: PersistStep): Promise<void> {

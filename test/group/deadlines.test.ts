@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
 import { Deadlines } from '../../src/group/index.js';
 import { ManualClock } from '../support/manual-clock.js';
 
@@ -92,13 +93,13 @@ test('after a stall, what has arrived is taken in before time counts', () => {
   assert.equal(calls, 1);
 });
 
-test('only the deadlines of consensus count as groups that are awake', () => {
+test('times are gathered where many groups are awake, and only the deadlines of consensus count as such', () => {
   const deadlines = new Deadlines(new ManualClock(), 50);
-  const [one, other] = [1, 2].map(() => deadlines.add(() => undefined, { isOfGroup: true }));
+  const all = Array.from({ length: LIMITS.awakeGroups + 2 }, () => deadlines.add(() => undefined, { isOfGroup: true }));
   deadlines.add(() => undefined).set(10);
-  for (const dueMs of [10, 20]) for (const each of [one, other]) each?.set(dueMs);
-  assert.equal(deadlines.awakeGroups, 2);
-  one?.set(Number.POSITIVE_INFINITY);
-  other?.cancel();
-  assert.equal(deadlines.awakeGroups, 0);
+  for (const dueMs of [10, 20]) for (const each of all) each.set(dueMs);
+  all[0]?.set(Number.POSITIVE_INFINITY);
+  assert.equal(deadlines.gathered(11, 10), 20);
+  all[1]?.cancel();
+  assert.equal(deadlines.gathered(11, 10), 11);
 });
