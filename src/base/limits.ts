@@ -302,8 +302,11 @@ export const LIMITS = {
   journaledWriteBytes: 16 * KiB,
   /** The same while many groups are busy. */
   journaledBatchBytes: 128 * KiB,
-  /** The journal is drained when its records take so much memory, and by so many groups beside each write. */
+  /** The journal is drained when its records take so much memory, or more where they are of many groups … */
   journalBytes: 32 * MiB,
+  journalBytesPerGroup: 512 * KiB,
+  journalBytesMax: 128 * MiB,
+  /** … by so many groups beside each write. */
   groupsFlushedAtOnce: 8,
   /** No replica is made with less free disk space. One takes some 60 KiB, and many come between two measurements. */
   newGroupFreeBytes: 4 * MiB,

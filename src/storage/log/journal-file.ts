@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, readUint64, viewOf, writeUint64 } from '../../base/index.js';
@@ -7,7 +8,7 @@ import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
 
 /*
- * A node's journal is two files beside its groups, which are there only while it has records:
+ * A node's journal is two files beside its groups, which are there only while it is in use:
  *
  *     journal          one frame for each write
  *     journal.marker   how many bytes that is known to have
@@ -18,12 +19,16 @@ import { MarkerFile } from './marker-file.js';
  *
  *     offset  size
  *          0     4  length of the entries
- *          4     4  their CRC-32
- *          8        entries: a group's id (8), a length (4), and a record of that length
+ *          4     4  their CRC-32, which begins with the salt
+ *          8     4  salt
+ *         12        entries: a group's id (8), a length (4), and a record of that length
  *
  * An entry without a record says that the earlier entries of its group count no more.
+ *
+ * A file that was rewound has older frames behind the newest. Only frames with the salt of the first one count, as in
+ * SQLite's write-ahead log. The salt is random, so that no producer can put into its events what would pass for a frame.
  */
-const FRAME_HEADER_BYTES = 8;
+const FRAME_HEADER_BYTES = 12;
 const ENTRY_HEADER_BYTES = 12;
 
 const RECORDS_NAME = 'journal';
@@ -56,6 +61,7 @@ export class JournalFile {
   private readonly marker: MarkerFile<JournalMarker>;
   private readonly records: DiskFile;
   private bytes = 0;
+  private salt = newSalt();
   /** Serves all frames: new buffers would make V8 collect its whole heap more often. */
   private buffer = Buffer.alloc(0);
 
@@ -92,11 +98,24 @@ export class JournalFile {
     const length = entries.reduce((sum, { bytes }) => sum + ENTRY_HEADER_BYTES + bytes.byteLength, FRAME_HEADER_BYTES);
     if (length > this.buffer.byteLength) this.buffer = Buffer.allocUnsafeSlow(length);
     const frame = this.buffer.subarray(0, length);
-    fillFrame(frame, entries);
+    fillFrame(frame, this.salt, entries);
     this.records.write(frame, this.bytes);
     await this.records.sync();
     this.bytes += frame.byteLength;
     this.marker.note({ bytes: this.bytes });
+  }
+
+  /**
+   * Empties it and keeps its blocks: to overwrite them costs the file system less than to find new ones. All that it
+   * holds must be in the segments.
+   */
+  async rewind(): Promise<void> {
+    await this.marker.writeBoth({ bytes: 0 });
+    // Durably, as in a removal.
+    this.records.write(new Uint8Array(FRAME_HEADER_BYTES), 0);
+    await this.records.sync();
+    this.bytes = 0;
+    this.salt = newSalt();
   }
 
   /** All that it holds must be in the segments. */
@@ -163,7 +182,11 @@ export function journaledAfter(tail: LogTail, group: GroupId, journaled: Journal
   return lacking;
 }
 
-function fillFrame(frame: Buffer, entries: readonly JournalEntry[]): void {
+function newSalt(): number {
+  return randomInt(2 ** 32);
+}
+
+function fillFrame(frame: Buffer, salt: number, entries: readonly JournalEntry[]): void {
   const view = viewOf(frame);
   let at = FRAME_HEADER_BYTES;
   for (const { group, bytes } of entries) {
@@ -173,18 +196,20 @@ function fillFrame(frame: Buffer, entries: readonly JournalEntry[]): void {
     at += ENTRY_HEADER_BYTES + bytes.byteLength;
   }
   view.setUint32(0, at - FRAME_HEADER_BYTES, true);
-  view.setUint32(4, crc32(frame.subarray(FRAME_HEADER_BYTES)), true);
+  view.setUint32(4, crc32(frame.subarray(FRAME_HEADER_BYTES), salt), true);
+  view.setUint32(8, salt, true);
 }
 
-/** The entries of the frame; undefined where there is no whole one. */
+/** The entries of the frame; undefined where there is no whole one that counts. */
 function frameAt(content: Uint8Array, offset: number): Uint8Array | undefined {
   const start = offset + FRAME_HEADER_BYTES;
   if (start > content.byteLength) return undefined;
   const view = viewOf(content);
   const length = view.getUint32(offset, true);
   const entries = content.subarray(start, start + length);
-  const isWhole = length > 0 && entries.byteLength === length && crc32(entries) === view.getUint32(offset + 4, true);
-  return isWhole ? entries : undefined;
+  const salt = view.getUint32(offset + 8, true);
+  if (length === 0 || entries.byteLength < length || salt !== view.getUint32(8, true)) return undefined;
+  return crc32(entries, salt) === view.getUint32(offset + 4, true) ? entries : undefined;
 }
 
 function* entriesOf(frame: Uint8Array): Iterable<JournalEntry> {

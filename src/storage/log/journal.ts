@@ -26,6 +26,13 @@ const HELD_RECORD_BYTES = 300;
 
 const NO_RECORD = new Uint8Array(0);
 
+interface Draining {
+  /** These groups have yet to write what they hold. */
+  unflushed: GroupId[];
+  /** A journal that has filled will be needed again at once. */
+  readonly keepsFile: boolean;
+}
+
 export interface JournalOptions extends JournalFileOptions {
   /** Whether the disk has space for writing something twice. */
   readonly isDiskOk: () => boolean;
@@ -49,14 +56,14 @@ export interface StoreWrite {
  */
 export class Journal {
   private readonly options: JournalOptions;
-  /** Undefined while it is empty. */
+  /** Undefined while it is not in use. */
   private file: JournalFile | undefined;
   /** The groups that have records in it. */
   private readonly mentioned = new Map<GroupId, GroupStore>();
   /** What these take in memory at most. */
   private heldBytes = 0;
-  /** While it drains, it takes nothing, and these groups have yet to write what they hold. */
-  private unflushed: GroupId[] | undefined;
+  /** While it drains, it takes nothing. */
+  private draining: Draining | undefined;
   private timer: Timer | undefined;
 
   constructor(options: JournalOptions) {
@@ -78,36 +85,43 @@ export class Journal {
   }
 
   get isDraining(): boolean {
-    return this.unflushed !== undefined;
+    return this.draining !== undefined;
+  }
+
+  /** So many groups write that all of them had better share the fsync. */
+  get areManyBusy(): boolean {
+    return this.mentioned.size >= MANY_GROUPS;
   }
 
   /** The next writes bring all that it has into the segments, and empty it. */
-  drain(): void {
+  drain({ keepsFile = false } = {}): void {
     this.timer?.cancel();
     this.timer = undefined;
-    if (this.heldBytes > 0) this.unflushed ??= [...this.mentioned.keys()];
+    if (this.isInUse) this.draining = { unflushed: this.draining?.unflushed ?? [...this.mentioned.keys()], keepsFile };
   }
 
   /** Resolves when all is durable. One at a time. */
   async write(writes: readonly StoreWrite[]): Promise<void> {
-    if (this.heldBytes > 0) {
-      if (this.heldBytes >= LIMITS.journalBytes || !this.options.isDiskOk()) this.drain();
+    if (this.isInUse) {
+      if (!this.options.isDiskOk()) this.drain();
+      else if (!this.isDraining && this.heldBytes >= this.capacityBytes) this.drain({ keepsFile: true });
       await this.forget(writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group));
     }
     const shared = this.sharing(writes);
     const own = writes.filter((each) => !shared.has(each)).map(({ store, write }) => store.write(write));
     if (shared.size > 0) own.push(this.append([...shared]));
-    if (this.isDraining) own.push(...this.flushSome(writes));
+    if (this.draining !== undefined) own.push(...this.flushSome(this.draining, writes));
     await Promise.all(own);
   }
 
   /** Empties it where it has drained. The last write was answered before; the next one waits for this. */
   async emptyIfDrained(): Promise<void> {
-    if (this.unflushed?.length !== 0) return;
-    await this.removeFile();
+    if (this.draining?.unflushed.length !== 0) return;
+    await (this.draining.keepsFile ? this.file?.rewind() : this.removeFile());
     this.mentioned.clear();
     this.heldBytes = 0;
-    this.unflushed = undefined;
+    this.draining = undefined;
+    if (this.isInUse) this.planDrain();
   }
 
   async close(): Promise<void> {
@@ -115,9 +129,19 @@ export class Journal {
     await this.file?.close();
   }
 
+  private get isInUse(): boolean {
+    return this.heldBytes > 0 || this.file !== undefined;
+  }
+
+  /** A drain costs each group two fsyncs, so each should have gathered several batches by then. */
+  private get capacityBytes(): number {
+    const { journalBytes, journalBytesPerGroup, journalBytesMax } = LIMITS;
+    return Math.min(Math.max(journalBytes, this.mentioned.size * journalBytesPerGroup), journalBytesMax);
+  }
+
   /** A large write has enough to fill an fsync of its own, and would be written twice. */
   private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
-    const areManyBusy = this.mentioned.size >= MANY_GROUPS;
+    const { areManyBusy } = this;
     const areEnough = areManyBusy || writes.length >= SHARING_GROUPS;
     if (!areEnough || this.isDraining || !this.options.isDiskOk()) return new Set();
     const batches = writes.filter(
@@ -134,20 +158,24 @@ export class Journal {
     const entries = writes.flatMap(({ group, write }) => write.records.map(({ bytes }) => ({ group, bytes })));
     for (const { group, store } of writes) this.mentioned.set(group, store);
     for (const { bytes } of entries) this.heldBytes += bytes.byteLength + HELD_RECORD_BYTES;
-    this.timer ??= this.options.clock.after(LIMITS.journalAgeMs, () => {
-      this.drain();
-      this.options.onDraining();
-    });
+    this.planDrain();
     await this.appendEntries(entries);
     for (const { store, write } of writes) store.hold(write.records);
   }
 
+  private planDrain(): void {
+    this.timer ??= this.options.clock.after(LIMITS.journalAgeMs, () => {
+      this.drain();
+      this.options.onDraining();
+    });
+  }
+
   /** A few beside each write, so that none waits for all. A group that is written to flushes by itself. */
-  private flushSome(writes: readonly StoreWrite[]): Promise<void>[] {
+  private flushSome(draining: Draining, writes: readonly StoreWrite[]): Promise<void>[] {
     const written = new Set(writes.map(({ group }) => group));
-    const others = (this.unflushed ?? []).filter((group) => !written.has(group));
+    const others = draining.unflushed.filter((group) => !written.has(group));
     const flushed = others.splice(0, LIMITS.groupsFlushedAtOnce);
-    this.unflushed = others;
+    draining.unflushed = others;
     return flushed.flatMap((group) => this.mentioned.get(group)?.flush() ?? []);
   }
 

@@ -75,6 +75,8 @@ export class Writer {
   /** Never rejects: a failure goes to the waiting callers and to `onFailure`. */
   private async writeWaiting(): Promise<void> {
     while (this.hasWork) {
+      // The other groups that this turn of the event loop has records for share the fsync.
+      if (this.journal.areManyBusy) await new Promise<void>((resolve) => this.options.clock.soon(resolve));
       const calls = this.queue.takeGroup();
       const leaving = [...this.leaving];
       this.leaving.clear();

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
 import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/disk-tree.js';
+import { JournalFile } from '../../../src/storage/log/journal-file.js';
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
 
@@ -36,6 +37,18 @@ async function started(groups: number, seed = 1): Promise<Started> {
         assert.deepEqual(checksums(await node.until(node.readAll(group))), checksums(records), `group ${group}`);
     },
   };
+}
+
+/** For this test the journal is full with so many bytes. */
+function shrinkJournal(context: TestContext, journalBytesMax: number): void {
+  const before = { ...LIMITS };
+  Object.assign(LIMITS, { journalBytesMax });
+  context.after(() => void Object.assign(LIMITS, before));
+}
+
+function journalBytes({ disk }: SimulatedNode): number {
+  const file = disk.find(RECORDS);
+  return file instanceof SimulatedFile ? file.content.byteLength : 0;
 }
 
 test('a hundred groups that append a little share one fsync, and lose nothing in a power cut', async () => {
@@ -80,28 +93,58 @@ test('whole batches share the fsync where many groups are busy, and outlive a po
 
 test('the journal is emptied when it is old, when it is full, and when the node stops', async () => {
   const { node, appendToAll, requireWhole } = await started(20);
-  const journalBytes = (): number => {
-    const file = node.disk.find(RECORDS);
-    return file instanceof SimulatedFile ? file.content.byteLength : 0;
-  };
   await appendToAll();
-  assert.ok(journalBytes() > 0);
+  assert.ok(journalBytes(node) > 0);
   await node.step(Number.POSITIVE_INFINITY);
-  assert.equal(journalBytes(), 0);
+  assert.equal(journalBytes(node), 0);
 
   const sizes: number[] = [];
   for (let write = 0; write < 1.2 * (LIMITS.journalBytes / (20 * 15_000)); write++) {
     await appendToAll(15_000);
-    sizes.push(journalBytes());
+    sizes.push(journalBytes(node));
   }
   assert.ok(Math.max(...sizes) < LIMITS.journalBytes + 20 * 16_000);
-  assert.ok(journalBytes() > 0 && journalBytes() < Math.max(...sizes), 'it was begun anew');
+  assert.equal(journalBytes(node), Math.max(...sizes), 'its file is used again');
 
   await node.until(node.storage.close());
-  assert.equal(journalBytes(), 0);
+  assert.equal(journalBytes(node), 0);
   node.crash(true);
   await node.until(node.start());
   await requireWhole();
+});
+
+test('the journal of many groups holds more, so that each has several batches to write when it drains', async () => {
+  const groups = (1.25 * LIMITS.journalBytes) / LIMITS.journalBytesPerGroup;
+  const { node, appendToAll } = await started(groups);
+  const sizes: number[] = [];
+  for (let write = 0; write < 20; write++) {
+    await appendToAll(100_000);
+    if (journalBytes(node) === sizes.at(-1)) break;
+    sizes.push(journalBytes(node));
+  }
+  assert.equal(sizes.length, Math.ceil(LIMITS.journalBytesPerGroup / 100_000));
+});
+
+test('what a rewound journal still has in its file does not come back, and the file goes in time', async (context) => {
+  shrinkJournal(context, 5000);
+  for (const framesSince of [0, 1, 2]) {
+    const { node, chains, appendToAll, requireWhole } = await started(3);
+    // Four fill it, and the fifth goes into the segments.
+    for (let write = 0; write < 5; write++) await appendToAll();
+    const full = journalBytes(node);
+    chains[0]?.truncate(1);
+    await node.until(node.write(0, [], 1, 1));
+    // Frames of equal length: an old one begins where the new ones end.
+    for (let write = 0; write < framesSince; write++) await appendToAll();
+    assert.ok(full > 0 && journalBytes(node) === full);
+    node.crash(true);
+    await node.until(node.start());
+    await requireWhole();
+  }
+  const { node, appendToAll } = await started(3);
+  for (let write = 0; write < 5; write++) await appendToAll();
+  await node.step(Number.POSITIVE_INFINITY);
+  assert.equal(node.disk.find(RECORDS), undefined);
 });
 
 test('records that a group has lost do not come back from the journal, emptied or not', async () => {
@@ -214,7 +257,16 @@ class BusyGroup {
   }
 }
 
-test('whenever the power goes or an fsync fails, each log keeps what was acknowledged', async () => {
+test('whenever the power goes or an fsync fails, each log keeps what was acknowledged', crashAtRandom);
+
+test('the same holds of a journal that is rewound again and again', async (context) => {
+  shrinkJournal(context, 8000);
+  const rewinds = context.mock.method(JournalFile.prototype, 'rewind');
+  await crashAtRandom();
+  assert.ok(rewinds.mock.callCount() > SEEDS, `${rewinds.mock.callCount()} rewinds`);
+});
+
+async function crashAtRandom(): Promise<void> {
   let journaled = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = seededRandom(seed);
@@ -247,4 +299,4 @@ test('whenever the power goes or an fsync fails, each log keeps what was acknowl
     }
   }
   assert.ok(journaled > SEEDS, `${journaled} crashes met a journal`);
-});
+}
