@@ -5,14 +5,17 @@ import { LIMITS } from '../base/index.js';
  * one: it would send its batches again by way of another node, and so add to the load that delays them.
  */
 export class OwedAnswers {
-  private readonly onOverdue: () => void;
+  private readonly onOverdue: () => Promise<void>;
   /** Monotonic; undefined while nothing is owed. */
   private sinceMs: number | undefined;
   /** It outlasts the answers: a timer for each batch would cost more than one that finds nothing to do. */
   private timer: NodeJS.Timeout | undefined;
 
-  /** `onOverdue` is called each `LIMITS.busyNoticeMs` for as long as no answer is given. */
-  constructor(onOverdue: () => void) {
+  /**
+   * `onOverdue` is called after each `LIMITS.busyNoticeMs` without an answer, and must not reject. It is awaited: a
+   * producer that reads nothing must not have notices pile up.
+   */
+  constructor(onOverdue: () => Promise<void>) {
     this.onOverdue = onOverdue;
   }
 
@@ -28,14 +31,16 @@ export class OwedAnswers {
   }
 
   private checkAfter(delayMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.check(), Math.ceil(delayMs)).unref();
+    return setTimeout(() => void this.check(), Math.ceil(delayMs)).unref();
   }
 
-  private check(): void {
-    this.timer = undefined;
-    if (this.sinceMs === undefined) return;
+  private async check(): Promise<void> {
+    if (this.sinceMs === undefined) {
+      this.timer = undefined;
+      return;
+    }
     const leftMs = this.sinceMs + LIMITS.busyNoticeMs - performance.now();
+    if (leftMs <= 0) await this.onOverdue();
     this.timer = this.checkAfter(leftMs > 0 ? leftMs : LIMITS.busyNoticeMs);
-    if (leftMs <= 0) this.onOverdue();
   }
 }

@@ -106,7 +106,7 @@ export class ProduceSession {
       const stream = knownStream(this.options.streams, batch.stream);
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
-      if (!this.takeRoute(`${stream.group.term} ${stream.group.leader}`)) return this.takeLater(numbered);
+      if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
       countEvents(this.options.caller, batch.content);
       void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
     } catch (error) {
@@ -259,10 +259,11 @@ export class ProduceSession {
     }
   }
 
-  /** Only the leader can say that no other node would be quicker. */
-  private repeatLeader(): void {
-    if (this.route === ELSEWHERE || this.stream?.group.role !== 'leader') return;
-    this.announceLeader(this.stream, { evenIfTold: true }).catch(this.endWith);
+  /** Only the leader that has the open batches can say that no other node would be quicker. */
+  private async repeatLeader(): Promise<void> {
+    const { stream } = this;
+    if (stream?.group.role !== 'leader' || this.route !== routeTo(stream)) return;
+    await this.announceLeader(stream, { evenIfTold: true }).catch(this.endWith);
   }
 
   private async announceLeader(stream: Stream, { evenIfTold = false } = {}): Promise<void> {
@@ -288,6 +289,10 @@ export class ProduceSession {
       this.ending.abort();
     }
   }
+}
+
+function routeTo({ group }: Stream): string {
+  return `${group.term} ${group.leader}`;
 }
 
 function isCancelled(error: unknown): boolean {

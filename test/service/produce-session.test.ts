@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
 import type { Calls } from '../../src/service/calls.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
@@ -142,34 +143,55 @@ test('a batch for the next leader waits for the last one, and is not taken in be
     assert.deepEqual(await cluster.eventsOf(3), []);
   }));
 
-for (const [leader, who, repeats] of [
-  [2, 'the leader says again and again that it leads', 2],
-  [1, 'a follower says nothing', 0],
-] as const)
-  test(`while a batch waits for its commit, ${who}`, (context) =>
-    withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
-      let nowMs = 0;
-      context.mock.method(performance, 'now', () => nowMs);
-      context.mock.timers.enable({ apis: ['setTimeout'] });
-      const toldAfter = (ms: number): unknown[] => {
-        nowMs += ms;
-        context.mock.timers.tick(ms);
-        return told().slice(1);
-      };
-      await cluster.elect(leader);
-      cluster.holds = ({ from }) => from === leader;
-      ask(1);
-      await cluster.settle();
-      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs - 1), []);
-      toldAfter(1);
-      const notices = Array.from({ length: repeats }, () => 'leader');
-      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs), notices);
-      cluster.deliver();
-      await cluster.commitIsKnown();
-      assert.deepEqual(toldAfter(LIMITS.busyNoticeMs), [...notices, 'receipt']);
-      context.mock.timers.reset();
-      stream.ask({ requestId: '2', batch: new FlotillaError('NO_LEADER', 'the test is over') });
-    }));
+/** Lets so much time pass for the session, and none for the cluster. */
+function sessionTime(context: TestContext): (ms: number) => Promise<void> {
+  let nowMs = 0;
+  context.mock.method(performance, 'now', () => nowMs);
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  return async (ms) => {
+    nowMs += ms;
+    context.mock.timers.tick(ms);
+    await turn();
+  };
+}
+
+const THE_END: NumberedBatch = { requestId: '9', batch: new FlotillaError('NO_LEADER', 'the test is over') };
+
+test('a leader says again and again that it leads while a batch waits for its commit', (context) =>
+  withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
+    const pass = sessionTime(context);
+    await cluster.elect(2);
+    cluster.holds = ({ from }) => from === 2;
+    ask(1);
+    await cluster.settle();
+    await pass(LIMITS.busyNoticeMs - 1);
+    assert.deepEqual(told(), ['leader']);
+    await pass(1);
+    await pass(LIMITS.busyNoticeMs);
+    assert.deepEqual(told(), ['leader', 'leader', 'leader']);
+    cluster.deliver();
+    await cluster.settle();
+    await pass(LIMITS.busyNoticeMs);
+    assert.deepEqual(told().slice(3), ['receipt']);
+    stream.ask(THE_END);
+  }));
+
+test('a node does not vouch for a batch that it has forwarded, also not once it leads itself', (context) =>
+  withProducer(context, 'NOT_LEADER', async ({ cluster, told, ask }) => {
+    const pass = sessionTime(context);
+    await cluster.elect(1);
+    ask(1);
+    cluster.loses = ({ from, to }) => from === 1 || to === 1;
+    await cluster.settle();
+    await pass(LIMITS.busyNoticeMs);
+    assert.deepEqual(told(), ['leader']);
+    await cluster.elect(2);
+    await pass(LIMITS.busyNoticeMs);
+    assert.deepEqual(told(), ['leader', 'leader']);
+    cluster.loses = () => false;
+    cluster.heal();
+    await cluster.advance(200);
+  }));
 
 test('a stream that has refused a batch ends when its replica goes, although no leader is known', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, ask }) => {

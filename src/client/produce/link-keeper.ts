@@ -94,7 +94,7 @@ export class LinkKeeper {
     if (!wasSentBefore) this.answerTimeout.answered();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
-    // No node names the same leader twice: one that was avoided is followed when its time is over.
+    // No follower names the same leader twice: one that was avoided is followed when its time is over.
     const { leader, open } = this;
     if (leader !== undefined && open !== undefined && open.address !== leader) void this.follow(leader);
   }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../../../src/base/index.js';
 import { clientOf, cluster, only } from '../../support/fake-cluster.js';
-import type { FakeNode } from '../../support/fake-node.js';
+import type { FakeNode, Verdict } from '../../support/fake-node.js';
 
 const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
 
@@ -19,7 +19,7 @@ test('a leader that loses its place while it owes an answer is not asked again',
 });
 
 /** The first of two nodes leads, and says so while a batch waits: so many times, and then comes the verdict. */
-async function busyLeader(notices: number, verdict: 'append' | 'ignore'): Promise<FakeNode[]> {
+async function busyLeader(notices: number, verdict: Verdict): Promise<FakeNode[]> {
   const { nodes } = await cluster(2);
   const first = only(nodes);
   const leader = { actorId: 1, address: first.address, members: [] };
@@ -46,6 +46,15 @@ test('a producer waits for a leader that says that it is busy, and sends nothing
 test('a producer leaves a busy leader that falls silent', async () => {
   const receipt = await clientOf(await busyLeader(1, 'ignore')).produce({ namespace: '/a' });
   assert.equal(receipt.eventId.actor, 2);
+});
+
+test('a busy leader that loses its place is not asked again either', async () => {
+  const nodes = await busyLeader(3, { failure: { code: 'NOT_LEADER' } });
+  await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
+  assert.deepEqual(
+    nodes.map(({ received }) => received.length),
+    [1, 1],
+  );
 });
 
 test('a node that knows no leader is left for one that takes batches, however many others refuse', async () => {
