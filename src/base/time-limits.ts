@@ -9,6 +9,8 @@ export const TIME_LIMITS = {
   markerSyncMs: 50,
   /** The journal is drained when its first record is so old. */
   journalAgeMs: 10_000,
+  /** A journal that fills uses its file again for so long. */
+  journalFileAgeMs: 60_000,
   /** How long a follower may not know of a commit that no append has told it of … */
   commitNoticeMs: 5,
   /** … and how much longer where many groups are awake. */

@@ -309,7 +309,8 @@ function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
     read: (length, position) => file.read(length, position),
     write(content, position) {
       file.write(content, position);
-      bytes = Math.max(bytes, position + content.byteLength);
+      // What stands behind it is from before the journal was rewound.
+      bytes = position + content.byteLength;
     },
     sync: () => ballast.coverJournal(bytes).then(() => file.sync()),
     close: () => file.close().finally(() => ballast.journalClosed()),

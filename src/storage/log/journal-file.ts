@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
-import { FlotillaError, type GroupId, groupId, readUint64, viewOf, writeUint64 } from '../../base/index.js';
+import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
@@ -26,7 +26,7 @@ import { MarkerFile } from './marker-file.js';
  * An entry without a record says that the earlier entries of its group count no more.
  *
  * A file that was rewound has older frames behind the newest. Only frames with the salt of the first one count, as in
- * SQLite's write-ahead log. The salt is random, so that no producer can put into its events what would pass for a frame.
+ * SQLite's write-ahead log. The salt is random, so that no producer can make an event that passes for a frame.
  */
 const FRAME_HEADER_BYTES = 12;
 const ENTRY_HEADER_BYTES = 12;
@@ -60,6 +60,7 @@ export class JournalFile {
   private readonly options: JournalFileOptions;
   private readonly marker: MarkerFile<JournalMarker>;
   private readonly records: DiskFile;
+  private readonly openedMs: number;
   private bytes = 0;
   private salt = newSalt();
   /** Serves all frames: new buffers would make V8 collect its whole heap more often. */
@@ -69,6 +70,12 @@ export class JournalFile {
     this.options = options;
     this.marker = new MarkerFile(marker, options);
     this.records = records;
+    this.openedMs = options.clock.nowMs();
+  }
+
+  /** It is to be removed rather than rewound: events that were deleted must not stay in it for ever. */
+  get isOld(): boolean {
+    return this.options.clock.nowMs() - this.openedMs >= LIMITS.journalFileAgeMs;
   }
 
   static async create(options: JournalFileOptions): Promise<JournalFile> {

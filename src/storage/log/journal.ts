@@ -104,7 +104,7 @@ export class Journal {
   async write(writes: readonly StoreWrite[]): Promise<void> {
     if (this.isInUse) {
       if (!this.options.isDiskOk()) this.drain();
-      else if (!this.isDraining && this.heldBytes >= this.capacityBytes) this.drain({ keepsFile: true });
+      else if (!this.isDraining && this.isFull) this.drain({ keepsFile: this.file?.isOld === false });
       await this.forget(writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group));
     }
     const shared = this.sharing(writes);
@@ -134,9 +134,10 @@ export class Journal {
   }
 
   /** A drain costs each group two fsyncs, so each should have gathered several batches by then. */
-  private get capacityBytes(): number {
+  private get isFull(): boolean {
     const { journalBytes, journalBytesPerGroup, journalBytesMax } = LIMITS;
-    return Math.min(Math.max(journalBytes, this.mentioned.size * journalBytesPerGroup), journalBytesMax);
+    const wantedBytes = Math.max(journalBytes, this.mentioned.size * journalBytesPerGroup);
+    return this.heldBytes >= Math.min(wantedBytes, journalBytesMax);
   }
 
   /** A large write has enough to fill an fsync of its own, and would be written twice. */

@@ -127,8 +127,9 @@ test('the journal of many groups holds more, so that each has several batches to
 
 test('what a rewound journal still has in its file does not come back, and the file goes in time', async (context) => {
   shrinkJournal(context, 5000);
-  for (const framesSince of [0, 1, 2]) {
-    const { node, chains, appendToAll, requireWhole } = await started(3);
+  for (let seed = 1; seed <= 24; seed++) {
+    const framesSince = seed % 3;
+    const { node, chains, appendToAll, requireWhole } = await started(3, seed);
     // Four fill it, and the fifth goes into the segments.
     for (let write = 0; write < 5; write++) await appendToAll();
     const full = journalBytes(node);
@@ -145,6 +146,17 @@ test('what a rewound journal still has in its file does not come back, and the f
   for (let write = 0; write < 5; write++) await appendToAll();
   await node.step(Number.POSITIVE_INFINITY);
   assert.equal(node.disk.find(RECORDS), undefined);
+});
+
+test('a journal that is always busy gets a new file in time', async (context) => {
+  shrinkJournal(context, 5000);
+  const { node, appendToAll } = await started(3);
+  const isOld = context.mock.getter(JournalFile.prototype, 'isOld', () => true);
+  for (let write = 0; write < 6; write++) await appendToAll();
+  assert.equal(isOld.mock.callCount(), 1);
+  const renewed = journalBytes(node);
+  await appendToAll();
+  assert.equal(journalBytes(node), 2 * renewed);
 });
 
 test('records that a group has lost do not come back from the journal, emptied or not', async () => {
