@@ -51,8 +51,10 @@ export const TIME_LIMITS = {
   retentionRetryMs: 5000,
   /** … and how long, at most, before what is kept has its age looked at: the clock may be set meanwhile. */
   retentionAgeMs: 600_000,
-  /** For how long a node relies on what another one has said of a stream's leader. */
+  /** For how long a node relies on what another one has said of a stream's leader … */
   leaderKnownMs: 500,
+  /** … and how often it asks the other replicas while one of them does not answer. */
+  leaderAskMs: 200,
   /** How long a node waits for the connection on which it passes on a read, a producer or a member of a group. */
   relayConnectMs: 1000,
   /** How long a node that shows a stream waits for its leader to tell the lag of the replicas. */

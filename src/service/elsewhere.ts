@@ -66,28 +66,42 @@ export class Elsewhere {
     return leader;
   }
 
+  /**
+   * Only a node that says so itself is taken for the leader at once. The others name a silent leader for a while yet,
+   * and a call that went there would wait in vain. So they are asked again as long as one of them owes its answer.
+   */
   private async askFor(
     caller: Caller,
     { stream, message }: StreamElsewhere,
     holders: readonly ActorId[],
   ): Promise<ActorId> {
-    const answered = new AbortController();
-    const replicas: ActorId[] = [];
-    const questions = holders.map(async (holder) => {
-      const call = { name: LEADER, request: stream };
-      const leader = (await this.calls.ask(holder, caller, call, answered.signal)) as ActorId | undefined;
-      if (leader !== undefined) return leader;
-      replicas.push(holder);
-      throw new FlotillaError('NO_LEADER', 'no leader is known');
-    });
+    const over = new AbortController();
+    const { signal } = over;
+    const call = { name: LEADER, request: stream };
+    const named = new Map<ActorId, ActorId | undefined>();
+    const unheard = new Set(holders);
+    const ask = async (holder: ActorId): Promise<ActorId | undefined> => {
+      try {
+        const leader = (await this.calls.ask(holder, caller, call, signal)) as ActorId | undefined;
+        named.set(holder, leader);
+        return leader;
+      } finally {
+        unheard.delete(holder);
+        if (unheard.size === 0) over.abort();
+      }
+    };
+    const untilLeading = async (holder: ActorId): Promise<ActorId> => {
+      while ((await ask(holder)) !== holder) await sleep(LIMITS.leaderAskMs, undefined, { signal });
+      return holder;
+    };
     try {
-      return await Promise.any(questions);
+      return await Promise.any(holders.map(untilLeading));
     } catch (cause) {
-      const [replica] = replicas;
-      if (replica !== undefined) return replica;
+      const [best] = [...named.values(), ...named.keys()].filter((actor) => actor !== undefined);
+      if (best !== undefined) return best;
       throw new FlotillaError('NO_LEADER', `${message}; none of them can be reached from here`, { cause });
     } finally {
-      answered.abort();
+      over.abort();
     }
   }
 }

@@ -1,5 +1,6 @@
 /** Calls about a stream at a node that has no replica of it. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
 import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
@@ -29,6 +30,8 @@ class Nodes {
   counting = 0;
   /** Those that believe to have no replica. */
   readonly without = new Set([OUTSIDE]);
+  /** Those that answer no call. */
+  readonly silent = new Set<number>();
   private readonly nodes = new Map([1, 2, 3, OUTSIDE].map((actor) => [actor, this.make(actor)]));
 
   at(actor: number): Node {
@@ -80,6 +83,7 @@ class Nodes {
       hasGoneOut: () => true,
       cancel: () => undefined,
       receive: async (onAnswer) => {
+        if (this.silent.has(to)) await once(present(signal, 'only questions go to a silent node'), 'abort');
         const relay: InboundRelay = {
           from,
           call,
@@ -103,6 +107,17 @@ test('a call goes to the leader, whose name is asked for once in a while', async
     ...[1, 2, 3].map((holder) => `streams.leader to ${holder}`),
     ...['who to 2', 'who to 2', 'who to 2'],
   ]);
+});
+
+test('a call does not go to a silent leader that the others still name, but waits for its successor', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(2);
+  nodes.silent.add(2);
+  nodes.cluster.cut(2);
+  const answered = nodes.at(OUTSIDE).who(CALLER, ORDERS);
+  await nodes.cluster.advance(1000, 1);
+  await nodes.cluster.elect(3);
+  assert.equal(await answered, 3);
 });
 
 test('where no leader is known any replica may read, and a call for the leader is refused', async () => {
