@@ -12,7 +12,8 @@ const KEEPALIVE = {
 
 /**
  * So many times as long as other answers the begin of a read may take: its node may wait for the next leader, which is
- * elected within 1.25 election time-outs.
+ * elected within 1.25 election time-outs. Where a node has had that time in vain, the next one need not: a leader is
+ * elected by then.
  */
 const BEGINS_WITHIN = 1.65;
 
@@ -60,6 +61,8 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
   const { signal, release } = linkSignals([context.closing, read.signal, stop]);
   try {
     const attempts = new Attempts(context, { isRead: true, signal });
+    /** The node that has just had the time for an election. */
+    let waitedAt: string | undefined;
     while (!read.complete) {
       attempts.throwIfStopped();
       const client = new RpcClient(read.service, attempts.address, { ...KEEPALIVE, cluster: context.cluster });
@@ -76,7 +79,8 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
       if (read.beginsAtOnce !== true) call.onHeaders(begun);
       try {
         await connected(client, call, attempts.overdueMs());
-        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(BEGINS_WITHIN), call, client.address);
+        const times = waitedAt !== undefined && waitedAt !== client.address ? 1 : BEGINS_WITHIN;
+        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(times), call, client.address);
         for await (const response of call) {
           if (!hasBegun) begun();
           const item = read.take(response, client.address);
@@ -101,6 +105,7 @@ export async function* readInTurn<Service extends RpcService, Name extends Metho
         client.close();
       }
       if (read.complete) return;
+      waitedAt = waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? client.address : undefined;
       const leniency = read.afterFailure?.(failure);
       if (leniency === 'at once') continue;
       await attempts.failed(failure, leniency);

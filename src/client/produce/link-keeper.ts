@@ -53,6 +53,8 @@ export class LinkKeeper {
   private following = false;
   /** As a node last told. */
   private leader: string | undefined;
+  /** The leader before that one, until a batch succeeds. It may be cut off, and is passed over once. */
+  private deposed: string | undefined;
   private readonly unfollowableUntilMs = new Map<string, number>();
 
   constructor(options: LinkKeeperOptions) {
@@ -94,6 +96,7 @@ export class LinkKeeper {
     if (!wasSentBefore) this.answerTimeout.answered();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
+    this.deposed = undefined;
     // No follower names the same leader twice: one that was avoided is followed when its time is over.
     const { leader, open } = this;
     if (leader !== undefined && open !== undefined && open.address !== leader) void this.follow(leader);
@@ -127,8 +130,11 @@ export class LinkKeeper {
 
   /** A node has named the leader: what waits for it goes there at once. */
   leaderKnown(link: ProduceLink, address: string): void {
-    // A node that was down when it was last to be followed may be followed now that it leads again.
-    if (address !== this.leader) this.unfollowableUntilMs.delete(address);
+    if (address !== this.leader) {
+      // A node that was down when it was last to be followed may be followed now that it leads again.
+      this.unfollowableUntilMs.delete(address);
+      this.deposed = this.leader === link.address ? undefined : this.leader;
+    }
     this.leader = address;
     this.dropNext(address);
     const { state } = this;
@@ -221,8 +227,17 @@ export class LinkKeeper {
     this.state = { name: 'closed' };
   }
 
+  private nextHost(): string {
+    const { hosts } = this.options;
+    if (hosts.preferred === this.deposed) {
+      hosts.failed(this.deposed);
+      this.deposed = undefined;
+    }
+    return hosts.preferred;
+  }
+
   private async connect(): Promise<void> {
-    const address = this.options.hosts.preferred;
+    const address = this.nextHost();
     const connecting: State = { name: 'connecting' };
     this.state = connecting;
     const askedMs = performance.now();

@@ -158,6 +158,15 @@ test('its node is silent, and may have waited for the leader: a third one is ask
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
+test('a leader that was just replaced may be cut off: another node is asked before it', async (context) => {
+  const scene = new Scene(context, 'a:1', 'b:1', 'c:1', 'd:1');
+  const first = await scene.opened();
+  for (const leader of ['b:1', 'd:1']) scene.keeper.leaderKnown(first, leader);
+  scene.keeper.lost(first, REFUSED);
+  scene.tick(LIMITS.clientBackoffMaxMs);
+  assert.equal(scene.addresses.at(-1), 'c:1');
+});
+
 test('a leader that could not be reached is not tried again, until it leads anew', async (context) => {
   const scene = new Scene(context, 'a:1');
   const link = await scene.opened();
