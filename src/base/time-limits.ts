@@ -53,8 +53,10 @@ export const TIME_LIMITS = {
   retentionAgeMs: 600_000,
   /** For how long a node relies on what another one has said of a stream's leader … */
   leaderKnownMs: 500,
-  /** … and how often it asks the other replicas while one of them does not answer. */
+  /** … how often it asks the other replicas while one of them does not answer … */
   leaderAskMs: 200,
+  /** … and when it believes them that this one leads: they would have elected another one by then. */
+  leaderDoubtMs: 800,
   /** How long a node waits for the connection on which it passes on a read, a producer or a member of a group. */
   relayConnectMs: 1000,
   /** How long a node that shows a stream waits for its leader to tell the lag of the replicas. */

@@ -68,7 +68,8 @@ export class Elsewhere {
 
   /**
    * Only a node that says so itself is taken for the leader at once. The others name a silent leader for a while yet,
-   * and a call that went there would wait in vain. So they are asked again as long as one of them owes its answer.
+   * and a call that went there would wait in vain. So they are asked again as long as one of them owes its answer, and
+   * are believed when the time for an election has passed: the leader may be silent to this node alone.
    */
   private async askFor(
     caller: Caller,
@@ -90,12 +91,15 @@ export class Elsewhere {
         if (unheard.size === 0) over.abort();
       }
     };
-    const untilLeading = async (holder: ActorId): Promise<ActorId> => {
-      while ((await ask(holder)) !== holder) await sleep(LIMITS.leaderAskMs, undefined, { signal });
-      return holder;
+    const believedFromMs = performance.now() + LIMITS.leaderDoubtMs;
+    const untilBelieved = async (holder: ActorId): Promise<ActorId> => {
+      for (; ; await sleep(LIMITS.leaderAskMs, undefined, { signal })) {
+        const leader = await ask(holder);
+        if (leader === holder || (leader !== undefined && performance.now() >= believedFromMs)) return leader;
+      }
     };
     try {
-      return await Promise.any(holders.map(untilLeading));
+      return await Promise.any(holders.map(untilBelieved));
     } catch (cause) {
       const [best] = [...named.values(), ...named.keys()].filter((actor) => actor !== undefined);
       if (best !== undefined) return best;

@@ -8,12 +8,17 @@ import { type Calls, callsOver } from '../../src/service/calls.js';
 import { type Relay, StreamElsewhere, type Streams, unrestricted } from '../../src/service/index.js';
 import type { Answering, Listing } from '../../src/service/stream-calls.js';
 import { findStream } from '../../src/service/streams.js';
-import { memberOf } from '../support/group-parts.js';
+import { fateOf, memberOf } from '../support/group-parts.js';
 import { TestCluster } from '../support/test-cluster.js';
+import { until } from '../support/until.js';
 
 const ORDERS = { stream: 'orders' };
 const CALLER = unrestricted('test');
 const OUTSIDE = 4;
+const ELSEWHERE = new StreamElsewhere(
+  { name: ORDERS.stream, group: groupId(1), incarnation: 'a'.repeat(32) },
+  [1, 2, 3].map((holder) => memberOf(actorId(holder))),
+);
 
 interface Node {
   readonly calls: Calls;
@@ -40,11 +45,9 @@ class Nodes {
 
   private make(actor: number): Node {
     const { cluster } = this;
-    const holders = [1, 2, 3].map((holder) => memberOf(actorId(holder)));
-    const entry = { name: ORDERS.stream, group: groupId(1), incarnation: 'a'.repeat(32) };
     const streams: Streams = {
       find: () => {
-        if (this.without.has(actor)) throw new StreamElsewhere(entry, holders);
+        if (this.without.has(actor)) throw ELSEWHERE;
         return cluster.stream(actor);
       },
       seek: async () => assert.fail('it is known'),
@@ -118,6 +121,15 @@ test('a call does not go to a silent leader that the others still name, but wait
   await nodes.cluster.advance(1000, 1);
   await nodes.cluster.elect(3);
   assert.equal(await answered, 3);
+});
+
+test('a leader that the others go on naming is believed, although it does not hear this node', async () => {
+  const nodes = new Nodes();
+  await nodes.cluster.elect(2);
+  nodes.silent.add(2);
+  const leader = fateOf(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
+  await until('a leader is named', () => leader.state !== 'pending', { timeoutMs: 10_000 });
+  assert.equal(leader.value, 2);
 });
 
 test('where no leader is known any replica may read, and a call for the leader is refused', async () => {
