@@ -1,5 +1,5 @@
 import { LIMITS, type Seat, type Term } from '../base/index.js';
-import { canReplaceAway, clusterCommand } from '../machine/cluster/index.js';
+import { clusterCommand } from '../machine/cluster/index.js';
 import type { Cluster } from './cluster.js';
 import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
@@ -12,7 +12,8 @@ export interface AwayReconcilerOptions extends ReconcilingLoopOptions {
 
 /**
  * Notes in the cluster's state, while this node leads group 0, which members it has not been linked with for long, and
- * when one of them is there again. Each leader begins to count anew: it may have other links than the one before.
+ * when one of them is there again. Each leader begins to count anew: it may have other links than the one before. It
+ * also balances the streams again when a member is back that held back the last balancing.
  */
 export class AwayReconciler extends LeaderLoop {
   private readonly options: AwayReconcilerOptions;
@@ -34,7 +35,8 @@ export class AwayReconciler extends LeaderLoop {
     const { cluster, isLinked, replaceAfterMs = Number.POSITIVE_INFINITY, clock, logger } = this.options;
     const { self, term } = cluster.group;
     const members = cluster.state.members.filter(({ isLeaving }) => isLeaving !== true);
-    if (replaceAfterMs === Number.POSITIVE_INFINITY && !members.some(({ isAway }) => isAway)) return 'nothing';
+    const awaitsSomebody = cluster.state.awaited !== undefined || members.some(({ isAway }) => isAway);
+    if (replaceAfterMs === Number.POSITIVE_INFINITY && !awaitsSomebody) return 'nothing';
     const nowMs = clock.nowMs();
     // This node may have come back as the leader.
     const isThere = (member: Seat): boolean => member.actor === self || isLinked(member);
@@ -46,7 +48,7 @@ export class AwayReconciler extends LeaderLoop {
     const changed = members.find((member) =>
       member.isAway ? isThere(member) : nowMs - (linkedMs.get(member.instance) ?? nowMs) >= replaceAfterMs,
     );
-    if (changed === undefined) return members.some(({ isAway }) => isAway) ? await this.replaceLate() : 'later';
+    if (changed === undefined) return await this.resumeBalancing();
     const { actor, instance, isAway: wasAway = false } = changed;
     const unreachable = cluster.unreachableBy(isLinked);
     await cluster.group.execute(
@@ -59,12 +61,15 @@ export class AwayReconciler extends LeaderLoop {
     return 'done';
   }
 
-  /** A stream that had no majority when a member was noted as away has kept its replica there. */
-  private async replaceLate(): Promise<StepOutcome> {
-    const { cluster, isLinked } = this.options;
+  /** A stream that had no majority has stayed where it was, and a member that was down has got less than its share. */
+  private async resumeBalancing(): Promise<StepOutcome> {
+    const { cluster, isLinked, logger } = this.options;
     const unreachable = cluster.unreachableBy(isLinked);
-    if (!canReplaceAway(cluster.state, unreachable)) return 'later';
+    const { awaited = [] } = cluster.state;
+    const back = awaited.filter((actor) => !unreachable.includes(actor));
+    if (back.length === 0) return 'later';
     await cluster.balance({ unreachable });
+    logger.info({ members: back }, 'members that held moves back can be reached: the streams are balanced again');
     return 'done';
   }
 }

@@ -10,10 +10,11 @@ import { batch, TestCluster } from '../support/test-cluster.js';
 const REPLACE_AFTER_MS = 20_000;
 const STREAMS = 4;
 
-/** Four members, and four streams on three of them each, with an event in each. */
+/** Four members, and four streams on three of them each, with an event in each. Node 5 may join. */
 async function begun(replaceAfterMs?: number): Promise<TestCluster> {
   const cluster = new TestCluster({
     founders: [1, 2, 3, 4],
+    spares: [5],
     reconciles: true,
     ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
   });
@@ -101,6 +102,37 @@ test('a stream that has no majority stays where it is, and is copied when it has
   cluster.start(late);
   await cluster.advanceUntil('it is replaced', 5000, () => heldBy(cluster, gone) === 0);
   await isInPlace(cluster);
+});
+
+test('a member that joins while the streams have no majority takes its share when they have one again', async () => {
+  const cluster = await begun();
+  const leader = leaderOf(cluster) ?? assert.fail();
+  const unreachable = leader.unreachableBy(() => false);
+  const member = memberOf(actorId(5));
+  cluster.start(5);
+  const voucher = { actor: member.actor, instance: member.instance, index: 1, by: 'key', signature: 'it' };
+  await done(cluster, leader.takeIn(member, voucher, { unreachable }));
+  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, 5) === 2);
+  await isInPlace(cluster);
+});
+
+test('a balancing that a member has held back is repeated once, when that member is back', async () => {
+  const cluster = await begun();
+  const leader = leaderOf(cluster) ?? assert.fail();
+  const unreachable = leader.unreachableBy(() => false).slice(0, 1);
+  const [down = 0] = unreachable;
+  cluster.crash(down, 'refused');
+  for (const name of ['t0', 't1', 't2', 't3'])
+    await done(cluster, leader.createStream({ name, incarnation: 'b'.repeat(32), replicas: 3, unreachable }));
+  await done(cluster, leader.balance({ unreachable }));
+  const { appliedIndex } = leader.group.state.machine;
+  await cluster.advance(5000);
+  assert.equal(heldBy(cluster, down), 3);
+
+  cluster.start(down);
+  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, down) === 6);
+  await isInPlace(cluster);
+  assert.equal(leader.group.state.machine.appliedIndex, appliedIndex + 1);
 });
 
 test('each leader counts anew for how long a member is gone', async () => {

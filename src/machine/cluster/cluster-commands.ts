@@ -28,6 +28,8 @@ export interface ClusterState extends Accounts {
   readonly streams: readonly CatalogueEntry[];
   /** What the next stream gets. All below it were given out, and none is ever given out again. */
   readonly nextGroup: GroupId;
+  /** Unreachable members that held back the last balancing: it is repeated when one of them is back. Absent: none. */
+  readonly awaited?: readonly ActorId[];
 }
 
 /** Begins a cluster; another one than before only where an operator has forced a new cluster. */

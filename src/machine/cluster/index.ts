@@ -34,7 +34,6 @@ export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js'
 export { ClusterMachine } from './cluster-machine.js';
 export {
   balanced,
-  canReplaceAway,
   isDrained,
   movesBetween,
   type StreamMove,

@@ -24,9 +24,17 @@ export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'fou
 /**
  * Gives each stream the replicas that it lacks, as after one of its members has left, and each member its share of the
  * replicas and of leading. No more replicas move than have to. Members that are `unreachable` get replicas only where
- * others lack: a move to one of them would not end, and would hold up the member that it comes from.
+ * others lack: a move to one of them would not end, and would hold up the member that it comes from. Where more would
+ * move with them, the state names them as `awaited`.
  */
 export function balanced(state: ClusterState, unreachable: readonly ActorId[] = []): ClusterState {
+  const next = balancedWithout(state, unreachable);
+  if (unreachable.length > 0 && balancedWithout(next, []) !== next) return { ...next, awaited: unreachable };
+  const { awaited, ...settled } = next;
+  return awaited === undefined ? next : settled;
+}
+
+function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): ClusterState {
   const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
   const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
@@ -37,18 +45,6 @@ export function balanced(state: ClusterState, unreachable: readonly ActorId[] = 
   const level = (placement: Placement): readonly ActorId[] =>
     isLost(placement, standing, reachable) ? placement.replicas : levelled(placement, shares, load);
   return withLeaders(replaced(complete, load, level));
-}
-
-/** Whether {@link balanced} would replace a replica on a member that is away: its stream has a majority again. */
-export function canReplaceAway(state: ClusterState, unreachable: readonly ActorId[]): boolean {
-  const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
-  const away = without(standing.staying, standing.there);
-  const { replicas: load } = loadsIn(state);
-  return state.streams.some(({ placement }) => {
-    const held = away.filter((actor) => placement?.replicas.includes(actor));
-    if (placement === undefined || held.length === 0) return false;
-    return without(held, completed(placement, standing, reachable, load)).length > 0;
-  });
 }
 
 /** No configuration names a member that has left. */
