@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type Server } from 'node:net';
 import { type TestContext, test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { cluster, code, only } from '../support/fake-cluster.js';
 
@@ -61,4 +62,20 @@ test('where all hosts are silent, reads and changes say UNREACHABLE in time', as
     assert.rejects(client.setStream({ maxEvents: 1 }), plain),
     assert.rejects(client.removeMember(1), plain),
   ]);
+});
+
+test('a read gives one node the time for an election, and the next one only the usual time', async (context) => {
+  const hosts = await Promise.all([1, 2, 3, 4, 5].map(() => addressOf(context, createHttp2Server())));
+  const client = new FlotillaClient({ hosts, connectTimeoutMs: 30_000 });
+  context.after(() => client.close());
+  const waitedMs: number[] = [];
+  const enough = new AbortController();
+  const onReconnect = ({ message }: Error): void => {
+    const [, ms] = /has not answered within (\d+) ms/.exec(message) ?? [];
+    // A connection that a busy machine did not make in time begins the count anew.
+    if (ms === undefined) waitedMs.length = 0;
+    else if (waitedMs.push(Number(ms)) === 2) enough.abort();
+  };
+  await assert.rejects(client.read({ onReconnect, signal: enough.signal }).next(), code('CANCELLED'));
+  assert.deepEqual(waitedMs, [1.65 * LIMITS.clientOverdueMs, LIMITS.clientOverdueMs]);
 });

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
+import { ballastedDisk, bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
 import { isDiskFull } from '../../../src/storage/disk/disk.js';
 import { BallastFile } from '../../../src/storage/index.js';
+import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { scratchDirectory } from '../fixture.js';
 
 const MiB = 2 ** 20;
@@ -148,4 +149,17 @@ test('a journal is covered beside the largest log, and its space stays free whil
   ballast.journalClosed();
   await ballast.refill();
   assert.ok(place.free() < MiB, 'the ballast takes back what is left');
+});
+
+test('a journal that was rewound needs space only for what it has taken since', async (t) => {
+  const { ballast } = await onDisk(t, 100 * MiB);
+  const path = join(await scratchDirectory(t), 'journal');
+  writeFileSync(path, '');
+  const journal = (await ballastedDisk(nodeDisk, ballast).openFile(path, { isJournal: true })) ?? assert.fail();
+  for (const bytes of [2 * MiB, 100]) {
+    journal.write(new Uint8Array(bytes), 0);
+    await journal.sync();
+    assert.equal(ballast.journaledBytes, bytesToOpen(bytes));
+  }
+  await journal.close();
 });

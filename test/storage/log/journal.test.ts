@@ -151,12 +151,15 @@ test('what a rewound journal still has in its file does not come back, and the f
 test('a journal that is always busy gets a new file in time', async (context) => {
   shrinkJournal(context, 5000);
   const { node, appendToAll } = await started(3);
-  const isOld = context.mock.getter(JournalFile.prototype, 'isOld', () => true);
-  for (let write = 0; write < 6; write++) await appendToAll();
-  assert.equal(isOld.mock.callCount(), 1);
-  const renewed = journalBytes(node);
+  const keepBusy = async (ms: number): Promise<void> => {
+    for (let passedMs = 0; passedMs < ms; passedMs += 1000) await appendToAll().then(() => node.pass(1000));
+  };
   await appendToAll();
-  assert.equal(journalBytes(node), 2 * renewed);
+  const first = node.disk.find(RECORDS);
+  await keepBusy(LIMITS.journalFileAgeMs - 10_000);
+  assert.ok(node.disk.find(RECORDS) === first, 'the file is used again');
+  await keepBusy(20_000);
+  assert.ok(node.disk.find(RECORDS) !== first, 'the file has gone');
 });
 
 test('records that a group has lost do not come back from the journal, emptied or not', async () => {

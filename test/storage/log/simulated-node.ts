@@ -90,6 +90,10 @@ export class SimulatedNode {
     }
   }
 
+  pass(ms: number): Promise<void> {
+    return this.until(new Promise((resolve) => this.queue.after(ms, resolve)));
+  }
+
   /** Time passes until it is settled. */
   async until<Result>(operation: Promise<Result>): Promise<Result> {
     let isOver = false;

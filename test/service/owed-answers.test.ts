@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { LIMITS } from '../../src/base/index.js';
+import { OwedAnswers } from '../../src/service/owed-answers.js';
+
+test('a producer that has not read one notice is sent no other', async (context) => {
+  let nowMs = 0;
+  context.mock.method(performance, 'now', () => nowMs);
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const pass = async (periods: number): Promise<void> => {
+    for (let period = 0; period < periods; period++) {
+      nowMs += LIMITS.busyNoticeMs;
+      context.mock.timers.tick(LIMITS.busyNoticeMs);
+      await turn();
+    }
+  };
+  const notices: (() => void)[] = [];
+  const owed = new OwedAnswers(() => new Promise((read) => notices.push(read)));
+  owed.begin();
+  await pass(5);
+  owed.begin();
+  await pass(5);
+  assert.equal(notices.length, 1);
+  notices[0]?.();
+  await turn();
+  await pass(5);
+  assert.equal(notices.length, 2);
+});
