@@ -21,7 +21,7 @@ import { after, test } from 'node:test';
 import { withReadyCluster } from '../support/cluster.js';
 import { append, newEvent } from '../support/cluster-node.js';
 import { COMMAND, type CommandOptions, type CommandResult, flotilla } from '../support/command-process.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePort, freePorts } from '../support/free-ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-bad-commands-'));
 // Another user must be able to look into it.
@@ -97,7 +97,7 @@ test('wrong command lines of a client end with 2 and name the option', async (co
 });
 
 test('where nobody listens a client ends with 3', async (context) => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const nobody = { code: 3, says: new RegExp(`${port}.*UNREACHABLE`) };
   await refuseAll(context, {
     produce: { args: ['produce', '-n', '/a', '-p', String(port)], ...nobody },

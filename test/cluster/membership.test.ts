@@ -5,7 +5,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { type Cluster, withCluster, withReadyCluster } from '../support/cluster.js';
 import type { ClusterNode } from '../support/cluster-node.js';
 import { flotilla, startFlotilla } from '../support/command-process.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePort } from '../support/free-ports.js';
 import { RecordedProducers } from '../support/recorded-producers.js';
 import { until } from '../support/until.js';
 
@@ -123,7 +123,7 @@ test(
     const produced = await cluster.command(one, ['produce', '-n', '/after', '-d', 'x']);
     assert.equal(produced.code, 0, produced.stderr);
     // Its actor id is free for an empty directory.
-    const [port = 0] = await freePorts(1);
+    const port = await freePort();
     const dataDir = `${cluster.dataDir}-new`;
     const replacement = startFlotilla([
       '-d',
@@ -218,7 +218,7 @@ test(
     await joins(cluster, four);
     await leaves(cluster, one.actor);
     await until('the newcomer leads', async () => (await cluster.command(two, ['cluster', 'drain', '2'])).code === 0);
-    [three.port = 0] = await freePorts(1);
+    three.port = await freePort();
     three.start();
     await cluster.ready();
     assert.equal((await cluster.command(three, ['produce', '-n', '/again', '-d', 'here'])).code, 0);
@@ -229,7 +229,7 @@ test(
   'an actor id that is taken by another data directory is refused, and the cluster goes on',
   withReadyCluster({}, async (cluster) => {
     await cluster.node(2).kill('SIGTERM');
-    const [port = 0] = await freePorts(1);
+    const port = await freePort();
     const peers = cluster.nodes.flatMap(({ address }) => ['--peer-addr', address]);
     const { code, stderr } = await flotilla([
       '-d',

@@ -5,7 +5,8 @@ import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
 import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import { NodeKey, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
-import { freePorts, recordingLogger, silentLogger, until } from './peer-fixture.js';
+import { freePort, freePorts } from '../support/free-ports.js';
+import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 
 /** What a data directory keeps, and what a restart finds. */
 class MemoryStore {
@@ -85,7 +86,7 @@ async function clusterOf(founders: readonly Founder[]): Promise<Founded> {
 }
 
 test('a node without peers is a cluster of one at once', async (context) => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const founded = await clusterOf([await start(context, { actor: 7, port, peers: [] })]);
   assert.deepEqual(founded.membership.voters, [7]);
 });

@@ -4,9 +4,9 @@ import { type TestContext, test } from 'node:test';
 import { logIndex, type Member, term, type Voucher } from '../../src/base/index.js';
 import type { Logger } from '../../src/group/index.js';
 import { vouch } from '../../src/wire/index.js';
+import { freePort } from '../support/free-ports.js';
 import {
   CLUSTER,
-  freePorts,
   GROUP,
   heartbeat,
   keyOf,
@@ -32,7 +32,7 @@ function refusalLogger(): { readonly lines: readonly string[]; readonly logger: 
 const voucherFor = (member: Member, index: number, by: Member): Voucher =>
   vouch(keyOf(by), CLUSTER, { ...member, index });
 
-const freeAddress = async (): Promise<string> => `127.0.0.1:${(await freePorts(1))[0]}`;
+const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 const hears = (node: TestNode, from: Member): boolean => node.received.some((received) => received.from === from.actor);
 

@@ -26,6 +26,7 @@ import {
   tailAfter,
   type VersionRange,
 } from '../../src/wire/index.js';
+import { freePorts } from '../support/free-ports.js';
 
 export const GROUP = groupId(1);
 export const CLUSTER = 'c'.repeat(32);
@@ -210,7 +211,7 @@ export async function linked(node: TestNode, peer: Member): Promise<void> {
   );
 }
 
-/** Members on ports that were free a moment ago. */
+/** Members on ports that no other test gets. */
 export async function makeMembers(count: number): Promise<Member[]> {
   const ports = await freePorts(count);
   return ports.map((port, index) => ({
@@ -218,20 +219,6 @@ export async function makeMembers(count: number): Promise<Member[]> {
     instance: newInstance(),
     address: `127.0.0.1:${port}`,
   }));
-}
-
-export async function freePorts(count: number): Promise<number[]> {
-  const { createServer } = await import('node:net');
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports: number[] = [];
-  for (const server of servers) {
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    const address = server.address();
-    assert.ok(address !== null && typeof address === 'object');
-    ports.push(address.port);
-  }
-  for (const server of servers) await new Promise((resolve) => server.close(resolve));
-  return ports;
 }
 
 export function portOf(member: Member): number {

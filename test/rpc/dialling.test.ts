@@ -5,10 +5,10 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { Dialling } from '../../src/rpc/dialling.js';
 import { collect } from '../support/collect.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePort } from '../support/free-ports.js';
 
 test('a channel that dials for long while its peer is away keeps only the newest sockets', async () => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const dialling = new Dialling();
   const address = dialling.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;
   const sockets: WeakRef<object>[] = [];

@@ -7,7 +7,7 @@ import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePort } from '../support/free-ports.js';
 import { held, untilReleased } from '../support/held.js';
 import { LinkProxy } from '../support/link-proxy.js';
 import { until } from '../support/until.js';
@@ -63,7 +63,7 @@ test('closed in the turn of its first call, it does not dial', async () => {
 });
 
 test('closed while somebody waits for it, it does not come back to life with its host', async () => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const clients = Array.from({ length: 20 }, () => new RpcClient(SERVICE, `127.0.0.1:${port}`));
   const waits = clients.map((client) =>
     assert.rejects(client.waitForReady(60_000), { code: 'UNREACHABLE', message: /has been closed/ }),

@@ -2,6 +2,7 @@ import type { TestContext } from 'node:test';
 import { type Handlers, RpcClient } from '../../src/rpc/index.js';
 import { RpcServer, type RpcServerOptions } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
+import { freePort } from '../support/free-ports.js';
 
 type EventService = typeof proto.EventServiceDefinition;
 type EventHandlers = Handlers<EventService>;
@@ -48,7 +49,7 @@ export async function startFixture(
     drainMember: missing,
     balanceStreams: missing,
   });
-  const port = await server.listen('127.0.0.1', 0);
+  const port = await server.listen('127.0.0.1', await freePort());
   const address = `127.0.0.1:${port}`;
   const client = new RpcClient(proto.EventServiceDefinition, address);
   context.after(async () => {

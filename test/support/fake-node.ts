@@ -21,6 +21,7 @@ import {
   proto,
   selectEvents,
 } from '../../src/wire/index.js';
+import { freePort } from './free-ports.js';
 
 /** The log that the fake nodes of one cluster share: what is appended is committed at once. */
 export class FakeLog {
@@ -191,7 +192,7 @@ export class FakeNode {
           nodes: this.nodes.map((node) => ({ ...NO_STATUS, ...node })),
         }),
     });
-    this.port = await server.listen('127.0.0.1', port);
+    this.port = await server.listen('127.0.0.1', port || (await freePort()));
     server.setServing(true);
     this.server = server;
     return this;

@@ -24,10 +24,14 @@ let own = takeSlice();
 const TRIES = 500;
 const given = new Set<number>();
 
-/** Ports of loopback that are free, and whose default HTTP ports are free too. */
+/** A free port of loopback, with a free default HTTP port. No other test gets it, even while nothing listens there. */
+export function freePort(): Promise<number> {
+  return freeNeighbours(1);
+}
+
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
-  while (ports.length < count) ports.push(await freeNeighbours(1));
+  while (ports.length < count) ports.push(await freePort());
   return ports;
 }
 

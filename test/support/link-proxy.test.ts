@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { freePort } from './free-ports.js';
 import { LinkProxy } from './link-proxy.js';
 import { until } from './until.js';
 
@@ -178,11 +179,7 @@ test('a reset breaks off what stands and lets new connections through', () =>
   }));
 
 test('where nobody listens the caller is broken off', async () => {
-  const nobody = createServer().listen({ port: 0, host: '127.0.0.1' });
-  await once(nobody, 'listening');
-  const { port } = nobody.address() as AddressInfo;
-  nobody.close();
-  const proxy = await LinkProxy.to(port);
+  const proxy = await LinkProxy.to(await freePort());
   const caller = new End(connect({ port: proxy.port, host: '127.0.0.1' }));
   await until('the caller is broken off', () => caller.brokenBy === 'ECONNRESET');
   await proxy.close();
