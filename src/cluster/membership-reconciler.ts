@@ -5,13 +5,13 @@ import { changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';
-import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
+import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 /** The fewest voters that outlive the loss of one. */
 const FAULT_TOLERANT_VOTERS = 3;
 
 export interface MembershipReconcilerOptions {
-  readonly group: Pick<StreamGroup, 'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged'>;
+  readonly group: Pick<StreamGroup, 'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged' | 'handOver'>;
   readonly cluster: {
     readonly state: ClusterState;
     readonly group: Pick<StreamGroup, 'members' | 'confirmReadIndex'>;
@@ -65,11 +65,13 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   protected override async step(): Promise<StepOutcome> {
-    const { group, cluster, copying } = this.options;
+    const { group, cluster, copying, clock } = this.options;
     if (this.changes.length === 0) return 'nothing';
+    if (await this.tryHandOver()) return 'later';
     if (this.targets.length > 0 && !copying.admits(this)) return 'later';
     // This node may lag behind in what it knows of the cluster: it must not take out a member that it has not heard of.
-    await cluster.group.confirmReadIndex();
+    // The wait has a bound, because group 0 may stop sending to this node after it has answered.
+    if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
     const letGo = await this.seatsLetGo();
     const { changes } = this;
     if (changes.length === 0) return 'done';
@@ -92,6 +94,21 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
 
   get stalledTargets(): readonly ActorId[] {
     return this.targets.filter((actor) => this.options.group.members.isStalled(actor));
+  }
+
+  /**
+   * A stream may take in a node that group 0 lets go at the same time. That node can't ask group 0 anything any more,
+   * so another leader has to take it out. False where this node is not such a one, or has no successor.
+   */
+  private async tryHandOver(): Promise<boolean> {
+    const { group, cluster, isLinked } = this.options;
+    const leaving = cluster.state.members.filter(({ isLeaving }) => isLeaving).map(({ actor }) => actor);
+    if (!leaving.includes(group.self) || cluster.group.members.takesPart) return false;
+    const staying = group.membership.voters.filter((actor) => !leaving.includes(actor));
+    const successor = group.members.successorsAmong(staying).find(isLinked);
+    if (successor === undefined) return false;
+    await group.handOver(LIMITS.transferMs, successor.actor);
+    return true;
   }
 
   /** Of the nodes that are to go, those that no other group needs here. */

@@ -353,7 +353,9 @@ function confirmReads(server: ServerState, role: LeaderRole): void {
     const { from, requestId, index } = read;
     if (index === undefined || read.round > round) waiting.push(read);
     else if (from === server.self) server.output.reads.push({ requestId, index });
-    else server.send(from, { type: 'read-index-response', term: server.term, requestId, index });
+    // A server that gets no more of the log would wait for the index for ever.
+    else if (role.progress.has(from))
+      server.send(from, { type: 'read-index-response', term: server.term, requestId, index });
   }
   role.reads = waiting;
   if (round === role.round && waiting.some((read) => read.round > round)) startHeartbeatRound(server, role);

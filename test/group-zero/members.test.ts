@@ -100,6 +100,17 @@ test('a member that is removed is in no configuration any more when that resolve
   for (const actor of others) assert.equal(stateOn(cluster, actor).members.length, 2);
 });
 
+test('a node that was removed refuses a confirmed read, and does not wait for records that never come', async () => {
+  const cluster = await founded();
+  const leader = await led(cluster);
+  const other = (leader % 3) + 1;
+  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(other))));
+  await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
+  const read = fateOf(clusterOn(cluster, other).group.confirmReadIndex());
+  await cluster.advance(3000);
+  assert.deepEqual([read.state, read.code], ['rejected', 'NO_LEADER']);
+});
+
 test('the node that leads group 0 takes itself out, and the next leader forgets it', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
@@ -228,6 +239,36 @@ test('a node stays in group 0 while a stream has a configuration in its log that
   cluster.loses = () => false;
   await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
   assert.deepEqual([removed.state, named(STREAM), named(CLUSTER_GROUP)], ['resolved', false, false]);
+});
+
+test('a node that a stream took in after group 0 had let it go does not go on leading that stream', async () => {
+  const cluster = await founded([4]);
+  const leader = await led(cluster);
+  const lagging = (leader % 3) + 1;
+  void cluster.stream(present(cluster.leaders()[0], 'it is led'), STREAM).group.handOver(1000, actorId(lagging));
+  await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === lagging);
+  const votes = (): boolean => groupOn(cluster, leader, CLUSTER_GROUP).membership.voters.includes(actorId(4));
+  cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
+  cluster.start(4);
+  const member = memberOf(actorId(4));
+  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  await cluster.advanceUntil('it votes in group 0', 5000, votes);
+  await cluster.advance(200);
+  cluster.holds = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && !votes();
+  const removed = fateOf(clusterOn(cluster, leader).remove(member));
+  await cluster.advanceUntil('group 0 lets it go', 5000, () => !votes());
+  // What a leader does that has asked group 0 before the removal, and gets the answer only now.
+  const { group } = cluster.stream(lagging, STREAM);
+  await Promise.all([group.members.change([{ actor: member.actor, to: 'learner' }], [member]), cluster.settle()]);
+  cluster.deliver();
+  await cluster.advanceUntil('it votes in the stream', 5000, () => group.members.committed.voters.length === 4);
+  await cluster.advance(200);
+  const { term } = group;
+  void group.handOver(1000, member.actor);
+  await cluster.advanceUntil('it has been elected', 5000, () => cluster.stream(4, STREAM).group.term > term);
+  cluster.loses = () => false;
+  await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
+  assert.deepEqual([removed.state, group.membership.voters], ['resolved', [1, 2, 3]]);
 });
 
 test('the last voter stays until the node that was taken in has caught up', async () => {
