@@ -1,6 +1,6 @@
 import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
-import type { Stream } from '../stream/index.js';
+import { notOvertaken, type Stream } from '../stream/index.js';
 import { batchesOf } from '../wire/index.js';
 
 /** Where a read begins. */
@@ -156,23 +156,9 @@ export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: num
   return logIndex(Math.max(next, first.index + 1));
 }
 
-/** Looks for what the stream holds now: again, where its begin has overtaken the search. */
-export async function notOvertaken<Result>(stream: Stream, search: () => Promise<Result>): Promise<Result> {
-  for (;;) {
-    const { firstCounter } = stream.first;
-    try {
-      return await search();
-    } catch (error) {
-      const overtaken =
-        error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && stream.first.firstCounter > firstCounter;
-      if (!overtaken) throw error;
-    }
-  }
-}
-
 /** `what` lies before the stream's begin. */
 export async function removed(stream: Stream, what: string): Promise<FlotillaError> {
-  const first = await notOvertaken(stream, () => locate(stream, stream.first.firstCounter));
+  const first = await notOvertaken(stream.group, () => locate(stream, stream.first.firstCounter));
   const there = first === undefined ? 'it has no event now' : `its first event is ${formatEventId(first.id)}`;
   return new FlotillaError('POSITION_REMOVED', `${what} is not kept any more: ${there}`);
 }

@@ -15,13 +15,13 @@ import {
   type Validation,
   type ValidationChanges,
 } from '../machine/stream/index.js';
-import type { NamespaceCount, Stream } from '../stream/index.js';
+import { type NamespaceCount, notOvertaken, type Stream } from '../stream/index.js';
 import type { proto } from '../wire/index.js';
 import { authorize, isPermitted, namespacesFor, uncounted } from './authorize.js';
 import type { Calls } from './calls.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import type { LeaderCall } from './leader-calls.js';
-import { committedEnd, locate, notOvertaken } from './read-position.js';
+import { committedEnd, locate } from './read-position.js';
 import { Reader, type Reading } from './reading.js';
 import type { Answering, Listing } from './stream-calls.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
@@ -166,7 +166,7 @@ export class StreamUseCases {
 }
 
 function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
-  return notOvertaken(stream, async () => {
+  return notOvertaken(stream.group, async () => {
     const { incarnation, storedBytes, begin } = stream.group;
     const { nextCounter, timeMs, settings = {}, validation } = stream.state;
     const { firstCounter } = stream.first;

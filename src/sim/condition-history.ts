@@ -34,9 +34,9 @@ export class ConditionHistory {
     if (record.kind !== 'events') return;
     for (const batch of batchesOf(record)) {
       for (const condition of this.conditions.get(batch.header.bodyChecksum) ?? []) {
-        const breaking = this.events.findLast(
-          (event) => event.counter >= this.firstCounter && breaks(event, condition),
-        );
+        // A removed event breaks nothing, except a condition that names an event before it.
+        const from = condition.afterCounter > 0 ? 0 : this.firstCounter;
+        const breaking = this.events.findLast((event) => event.counter >= from && breaks(event, condition));
         if (breaking !== undefined)
           throw new Violation(
             'a condition holds where the batch stands',

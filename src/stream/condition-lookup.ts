@@ -24,7 +24,7 @@ import {
 import { GlobReads } from './glob-reads.js';
 import type { LogMatches, NamedEvent, StreamLog } from './ports.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
-import { firstOf, type StreamGroup } from './stream-group.js';
+import { firstOf, notOvertaken, type StreamGroup } from './stream-group.js';
 
 /** Where no conditions were met for so many records, those who append do without the trouble. */
 const UNUSED_RECORDS = 65_536;
@@ -83,7 +83,11 @@ export class ConditionLookup {
    * What the leader's decision about an append builds on; `before`: what was found the last time. Another node passes
    * the append on, and looks at nothing.
    */
-  async look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
+  look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
+    return notOvertaken(this.options.group, () => this.search(conditions, before));
+  }
+
+  private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
     const { appliedIndex } = state;
@@ -108,23 +112,29 @@ export class ConditionLookup {
     // What the indexes hold is older.
     if (brokenBy === undefined && begin > seen)
       for (const condition of conditions) brokenBy = later(brokenBy, await this.newestSealed(condition, begin));
+    // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
+    if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
     return { conditions, through, brokenBy };
+  }
+
+  /** Whether retention has taken an event behind `after`. */
+  private isRemoved(after: EventId | undefined): boolean {
+    return after !== undefined && after.counter + 1 < firstOf(this.options.group).firstCounter;
   }
 
   private async refusalOf(conditions: readonly AppendCondition[]): Promise<FlotillaError | undefined> {
     const { group } = this.options;
-    const { firstCounter } = firstOf(group);
     // All that was ever acknowledged stands in the log of a leader that is still one, also where it has no effect yet.
     const { nextCounter } = group.tail;
     for (const [at, { terms }] of conditions.entries()) {
       const { after } = terms;
       if (after === undefined) continue;
       const which = `conditions[${at}].after: event ${formatEventId(after)}`;
-      if (after.counter + 1 < firstCounter)
+      if (this.isRemoved(after))
         return new FlotillaError('POSITION_REMOVED', `${which} was removed, and so may be what came behind it`);
       if (after.counter >= nextCounter)
         return new FlotillaError('POSITION_MISMATCH', `${which} lies past the end of the stream`);
-      const actor = after.counter < firstCounter ? undefined : await this.actorOf(after.counter);
+      const actor = after.counter < firstOf(group).firstCounter ? undefined : await this.actorOf(after.counter);
       if (actor !== undefined && actor !== after.actor)
         return new FlotillaError('POSITION_MISMATCH', `${which} is none of this stream; is it of another one?`);
     }

@@ -12,6 +12,6 @@ export { listNamespaces } from './namespace-list.js';
 export * from './ports.js';
 export { inTurns, ReadTurns } from './read-turns.js';
 export { type OpenedProducer, Stream } from './stream.js';
-export { DEFAULT_GROUP, incarnationOf, type StreamGroup, type StreamObserver } from './stream-group.js';
+export { DEFAULT_GROUP, incarnationOf, notOvertaken, type StreamGroup, type StreamObserver } from './stream-group.js';
 export { type HostedStream, StreamHost } from './stream-host.js';
 export { unknownChannel } from './subscribers.js';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type FlotillaError, groupId, logIndex, type Random } from '../base/index.js';
+import { FlotillaError, groupId, logIndex, type Random } from '../base/index.js';
 import type { Clock, Deadlines, Group } from '../group/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
@@ -57,6 +57,25 @@ export function firstOf(group: StreamGroup): LogBegin {
   const { nextCounter, index } = group.begin;
   if (nextCounter < begin.firstCounter) return begin;
   return { firstCounter: nextCounter, index: logIndex(Math.max(index, begin.index)) };
+}
+
+/** Whether a read failed because the begin of the stream, which was at `firstCounter`, has gone on meanwhile. */
+export function isOvertaken(error: unknown, group: StreamGroup, firstCounter: number): boolean {
+  return (
+    error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && firstOf(group).firstCounter > firstCounter
+  );
+}
+
+/** Searches what the stream holds now, and begins again where retention overtakes the search. */
+export async function notOvertaken<Result>(group: StreamGroup, search: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    const { firstCounter } = firstOf(group);
+    try {
+      return await search();
+    } catch (error) {
+      if (!isOvertaken(error, group, firstCounter)) throw error;
+    }
+  }
 }
 
 /**

@@ -4,10 +4,9 @@ import { compileFilter, type Filter, type FilterTerms } from '../../wire/index.j
 import { GlobReads } from '../glob-reads.js';
 import type { StreamLog } from '../ports.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
-import { firstOf, type StreamGroup } from '../stream-group.js';
+import { firstOf, isOvertaken, type StreamGroup } from '../stream-group.js';
 import type { GroupShare } from './group-memory.js';
 import { EventCopier, type OpenEvent, weightOf } from './open-event.js';
-import { isOvertaken } from './parked-copies.js';
 import { Replays } from './replays.js';
 import { selectedAs } from './selected.js';
 

@@ -1,10 +1,10 @@
-import { counter, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { GlobReads } from '../glob-reads.js';
 import type { LogMatches, StreamLog, Turns } from '../ports.js';
 import { inTurns } from '../read-turns.js';
-import { firstOf, type StreamGroup } from '../stream-group.js';
+import { firstOf, isOvertaken, type StreamGroup } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { selected } from './selected.js';
 
@@ -43,11 +43,4 @@ export async function* parkedCopies(
     yield copies.filter(({ id }) => id.counter <= last);
     next = logIndex(found.through + 1);
   }
-}
-
-/** Whether a read failed because the begin of the stream, which was there, has gone on meanwhile. */
-export function isOvertaken(error: unknown, group: StreamGroup, firstCounter: number): boolean {
-  return (
-    error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && firstOf(group).firstCounter > firstCounter
-  );
 }
