@@ -38,7 +38,8 @@ const LOG_BYTES = 100 * MB;
 
 /** As the container image has it (docs/operating.md, "Memory"), else what comes closest to it without that library. */
 const JEMALLOC = `/usr/lib/${arch() === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libjemalloc.so.2`;
-const ALLOCATOR = existsSync(JEMALLOC)
+const HAS_JEMALLOC = existsSync(JEMALLOC);
+const ALLOCATOR = HAS_JEMALLOC
   ? { LD_PRELOAD: JEMALLOC, MALLOC_CONF: 'background_thread:true,narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0' }
   : { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '65536', MALLOC_TRIM_THRESHOLD_: '131072' };
 
@@ -135,7 +136,7 @@ async function run(cluster: Cluster): Promise<void> {
   const resident = (): number[] => cluster.nodes.map((node) => (node.running ? node.residentBytes() : 0));
   await watch.during(TOLD_EVERY_MS);
   const baseline = resident();
-  print({ seed: Number(values.seed), minutes, baselineMB: inMegabytes(baseline) });
+  print({ seed: Number(values.seed), minutes, jemalloc: HAS_JEMALLOC, baselineMB: inMegabytes(baseline) });
 
   const made = new Map<string, number>();
   const underWay = new Map<number, string>();
@@ -168,8 +169,9 @@ async function run(cluster: Cluster): Promise<void> {
   assert.ok(Math.max(...watch.peaks) < RESIDENT_BYTES_MAX, `the nodes took up to ${inMegabytes(watch.peaks)} MB`);
   if (values.untimed) return;
   assert.ok(watch.longestGapMs < GAP_MS_MAX, `no event was acknowledged for ${Math.round(watch.longestGapMs)} ms`);
+  const hint = HAS_JEMALLOC ? '' : '; glibc keeps memory that is free: install libjemalloc2 to tell that from a leak';
   for (const [place, bytes] of after.entries())
-    assert.ok(bytes < RESIDENT_BYTES_KEPT, `node ${place + 1} has kept ${Math.round(bytes / MB)} MB`);
+    assert.ok(bytes < RESIDENT_BYTES_KEPT, `node ${place + 1} has kept ${Math.round(bytes / MB)} MB${hint}`);
 }
 
 const cluster = await Cluster.plan();
