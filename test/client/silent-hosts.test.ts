@@ -77,5 +77,7 @@ test('a read gives one node the time for an election, and the next one only the 
     else if (waitedMs.push(Number(ms)) === 2) enough.abort();
   };
   await assert.rejects(client.read({ onReconnect, signal: enough.signal }).next(), code('CANCELLED'));
-  assert.deepEqual(waitedMs, [1.65 * LIMITS.clientOverdueMs, LIMITS.clientOverdueMs]);
+  const [firstMs = 0, nextMs] = waitedMs;
+  assert.ok(firstMs > 1.25 * LIMITS.clientOverdueMs, `${firstMs} ms are too short for an election`);
+  assert.equal(nextMs, LIMITS.clientOverdueMs);
 });

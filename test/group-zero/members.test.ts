@@ -271,6 +271,19 @@ test('a node that a stream took in after group 0 had let it go does not go on le
   assert.deepEqual([removed.state, group.membership.voters], ['resolved', [1, 2, 3]]);
 });
 
+test('the leader of a stream asks group 0 again where its answer never comes', async (context) => {
+  const cluster = await founded();
+  const leader = await led(cluster);
+  const asking = (leader % 3) + 1;
+  void cluster.stream(present(cluster.leaders()[0], 'it is led'), STREAM).group.handOver(1000, actorId(asking));
+  await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === asking);
+  const never = (): Promise<never> => new Promise(() => undefined);
+  const { mock } = context.mock.method(clusterOn(cluster, asking).group, 'confirmReadIndex', never, { times: 1 });
+  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId((asking % 3) + 1))));
+  await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
+  assert.deepEqual([mock.callCount(), removed.state], [1, 'resolved']);
+});
+
 test('the last voter stays until the node that was taken in has caught up', async () => {
   const cluster = new TestCluster({ founders: [1], spares: [4], reconciles: true, quiescence: true });
   await led(cluster);

@@ -3,17 +3,12 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
 import { OwedAnswers } from '../../src/service/owed-answers.js';
+import { mockedTime } from '../support/mocked-time.js';
 
 test('a producer that has not read one notice is sent no other', async (context) => {
-  let nowMs = 0;
-  context.mock.method(performance, 'now', () => nowMs);
-  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const passMs = mockedTime(context);
   const pass = async (periods: number): Promise<void> => {
-    for (let period = 0; period < periods; period++) {
-      nowMs += LIMITS.busyNoticeMs;
-      context.mock.timers.tick(LIMITS.busyNoticeMs);
-      await turn();
-    }
+    for (let period = 0; period < periods; period++) await passMs(LIMITS.busyNoticeMs);
   };
   const notices: (() => void)[] = [];
   const owed = new OwedAnswers(() => new Promise((read) => notices.push(read)));

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
 import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
 import type { Calls } from '../../src/service/calls.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
@@ -11,6 +10,7 @@ import type { PassedOn } from '../../src/service/relayed-calls.js';
 import { StreamElsewhere } from '../../src/service/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { callsAlone } from '../support/calls.js';
+import { mockedTime } from '../support/mocked-time.js';
 import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
 
 /** A producer's stream in memory: `ask` is what it sends, `answers` what it hears. */
@@ -143,23 +143,11 @@ test('a batch for the next leader waits for the last one, and is not taken in be
     assert.deepEqual(await cluster.eventsOf(3), []);
   }));
 
-/** Lets so much time pass for the session, and none for the cluster. */
-function sessionTime(context: TestContext): (ms: number) => Promise<void> {
-  let nowMs = 0;
-  context.mock.method(performance, 'now', () => nowMs);
-  context.mock.timers.enable({ apis: ['setTimeout'] });
-  return async (ms) => {
-    nowMs += ms;
-    context.mock.timers.tick(ms);
-    await turn();
-  };
-}
-
 const THE_END: NumberedBatch = { requestId: '9', batch: new FlotillaError('NO_LEADER', 'the test is over') };
 
 test('a leader says again and again that it leads while a batch waits for its commit', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
-    const pass = sessionTime(context);
+    const pass = mockedTime(context);
     await cluster.elect(2);
     cluster.holds = ({ from }) => from === 2;
     ask(1);
@@ -178,7 +166,7 @@ test('a leader says again and again that it leads while a batch waits for its co
 
 test('a node does not vouch for a batch that it has forwarded, also not once it leads itself', (context) =>
   withProducer(context, 'NOT_LEADER', async ({ cluster, told, ask }) => {
-    const pass = sessionTime(context);
+    const pass = mockedTime(context);
     await cluster.elect(1);
     ask(1);
     cluster.loses = ({ from, to }) => from === 1 || to === 1;
