@@ -66,6 +66,7 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
     server.send(from, { type: 'vote-response', term: granted ? request.term : server.term, granted, preVote: true });
     // Of two that ask each other at once only one goes on, or they would split the votes.
     if (granted && server.role.name === 'pre-candidate' && from > server.self) backDown(server);
+    if (!upToDate && blocksElection(server)) startPreVote(server);
     return;
   }
   const free = server.vote === undefined || server.vote === from;
@@ -75,6 +76,17 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
     server.awaitLeader();
   }
   server.send(from, { type: 'vote-response', term: server.term, granted, preVote: false });
+}
+
+/**
+ * Whether this server, which has refused a candidate for its older log, is a learner that has to campaign itself. The
+ * candidate's log has made it a voter in an entry that it never got, and the other voters may all have less than that
+ * candidate: then no other server can win. It needs a majority of its own configuration, leads until its first entry is
+ * committed, and hands over, as a leader does that was removed (section 4.2.2).
+ */
+function blocksElection(server: ServerState): boolean {
+  if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;
+  return !server.hearsLeader() && server.nowMs >= server.electionDeadlineMs;
 }
 
 export function handleVoteResponse(server: ServerState, from: ActorId, response: VoteResponse): void {

@@ -1,5 +1,5 @@
 import { type ActorId, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
-import { type Configuration, type IndexedConfiguration, IndexedHistory, isVoter } from './configuration.js';
+import { type Configuration, type IndexedConfiguration, IndexedHistory, isMember, isVoter } from './configuration.js';
 import { Durability, type HardState, type Outbound } from './durability.js';
 import { isBehind, type LastEntry, LogShape, type TermStart } from './log-shape.js';
 import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
@@ -194,10 +194,18 @@ export class ServerState {
    * forgotten everything.
    */
   get mayCampaign(): boolean {
+    return this.mayLeadAs(isVoter);
+  }
+
+  /** The same of any member, also a learner: see `blocksElection`. */
+  get mayCampaignIfNeeded(): boolean {
+    return this.mayLeadAs(isMember);
+  }
+
+  private mayLeadAs(isOne: typeof isVoter): boolean {
     if (this.hasStaleIdentity || this.isBehindDeletedLog(this.log)) return false;
     return (
-      isVoter(this.configuration, this.self) ||
-      isVoter(this.configurations.asOf(this.commitIndex).configuration, this.self)
+      isOne(this.configuration, this.self) || isOne(this.configurations.asOf(this.commitIndex).configuration, this.self)
     );
   }
 

@@ -179,3 +179,28 @@ test('§4.2.2 one that is left out still campaigns until that is committed, wher
   assert.deepEqual(cluster.leaders, [2]);
   assert.equal(cluster.node(2).core.configuration.voters.length, 1);
 });
+
+test('a learner campaigns where the only candidate counts it as a voter, and has an older log', () => {
+  const cluster = new Cluster([1, 2, 3], { learners: [4] });
+  cluster.cut(4);
+  cluster.elect(2);
+  cluster.heal();
+  cluster.cut(2);
+  cluster.change(2, ['voter', 4]);
+  cluster.persist(2);
+  // The next leader reaches only the learner, and is lost for good.
+  cluster.win(1);
+  cluster.cut(1, 3);
+  cluster.settle();
+  cluster.crash(1);
+  cluster.heal();
+  const logs = ['1:no-op 1:1,2,3,4 from 1,2,3', '1:no-op', '1:no-op 2:no-op'];
+  assert.deepEqual(
+    [2, 3, 4].map((actor) => cluster.logOf(actor)),
+    logs,
+  );
+  for (let beats = 0; beats < 60; beats++) beat(cluster);
+  const [leader = 0, ...others] = cluster.leaders;
+  assert.deepEqual([[2, 3].includes(leader), others], [true, []]);
+  assert.deepEqual(cluster.node(leader).core.configuration.voters, [1, 2, 3, 4]);
+});
