@@ -6,6 +6,8 @@ import { isDiskFull } from '../disk/index.js';
 const SLICE_MS = 6;
 /** … and left alone this many times as long, while there is something else to do. */
 const BUSY_REST_RATIO = 4;
+/** A slice that took longer has waited for the disk, and has not held the event loop. */
+const SLICE_MS_MAX = 10 * SLICE_MS;
 
 /** Cuts long work into slices, so that what producers and consumers wait for goes on between them. */
 export class Pace {
@@ -14,6 +16,7 @@ export class Pace {
   private readonly mayGoOn: () => boolean;
   private sinceMs: number;
   private cancelled = false;
+  private endRest: () => void = () => undefined;
 
   constructor(clock: Clock, isBusy: () => boolean, mayGoOn: () => boolean = () => true) {
     this.clock = clock;
@@ -30,8 +33,9 @@ export class Pace {
   /** Rejects with CANCELLED where the work is to end here. */
   async rest(): Promise<void> {
     this.requireWanted();
-    const workedMs = this.clock.nowMs() - this.sinceMs;
+    const workedMs = Math.min(this.clock.nowMs() - this.sinceMs, SLICE_MS_MAX);
     await new Promise<void>((resolve) => {
+      this.endRest = resolve;
       if (this.isBusy()) this.clock.after(workedMs * BUSY_REST_RATIO, resolve);
       else this.clock.soon(resolve);
     });
@@ -48,9 +52,10 @@ export class Pace {
     }
   }
 
-  /** The next rest rejects with CANCELLED. */
+  /** This rest or the next one rejects with CANCELLED: all writes of a node may wait for that. */
   cancel(): void {
     this.cancelled = true;
+    this.endRest();
   }
 
   /** Begins a slice: what was waited for until now was other work. */

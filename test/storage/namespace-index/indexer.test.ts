@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { NamespaceIndexer, type Pace } from '../../../src/storage/namespace-index/index.js';
+import { NamespaceIndexer, Pace } from '../../../src/storage/namespace-index/index.js';
+import { fateOf } from '../../support/group-parts.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 /** An indexer on a disk that has space or not, and a segment that says how often its index was begun. */
@@ -134,4 +135,18 @@ test('nobody waits for an index while the disk is short of space, or once the in
   disk.isDiskOk = true;
   await indexer.hurry(segment);
   assert.equal(segment.begun, 0);
+});
+
+test('a rest ends when the work is cancelled, and is short after a long wait for the disk', async () => {
+  const clock = new ManualClock();
+  const [cancelled, wanted] = [new Pace(clock, () => true), new Pace(clock, () => true)];
+  clock.stall(1000);
+  const [ended, rested] = [fateOf(cancelled.rest()), fateOf(wanted.rest())];
+  cancelled.cancel();
+  await new Promise(setImmediate);
+  assert.deepEqual([ended.code, rested.state], ['CANCELLED', 'pending']);
+  clock.stall(250);
+  clock.runTimers();
+  await new Promise(setImmediate);
+  assert.equal(rested.state, 'resolved');
 });
