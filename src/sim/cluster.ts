@@ -282,6 +282,7 @@ export class Cluster {
       this.streamGroup.started(host.actor, stream.group, stream);
       this.clusterGroup.started(host.actor, cluster.group);
       if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);
+      storage.heal(this.links.recordSourceOf(process));
       this.links.open(host);
       process.start();
     } catch (error) {

@@ -1,5 +1,5 @@
 import { type ActorId, FlotillaError } from '../base/index.js';
-import type { LinkState } from '../group/index.js';
+import type { LinkState, RecordSource } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { ClockMessage } from '../wire/index.js';
 import type { ForwardedBatch, Host, Letter, Process, Turns } from './process.js';
@@ -87,22 +87,48 @@ export class Links {
 
   /** A batch goes to the leader and the answer comes back; where either gets lost, its outcome is unknown. */
   forward(from: Process, to: ActorId, { group, batch }: ForwardedBatch): Promise<Proposed> {
+    return this.call(from, to, ({ streams }) => streams?.onForward(from.host.actor, group, batch));
+  }
+
+  /** Where a process gets the records that its own disk has lost: it asks one peer after the other. */
+  recordSourceOf(from: Process): RecordSource {
+    const fetch: RecordSource['fetch'] = async (group, first, last) => {
+      for (const { actor, stream } of this.hosts.values()) {
+        if (actor === from.host.actor || stream === undefined) continue;
+        try {
+          const records = await this.call(from, actor, ({ groups }) => groups?.onFetch(group, first, last));
+          if (records.length > 0) return records;
+        } catch (error) {
+          if (!(error instanceof FlotillaError)) throw error;
+        }
+      }
+      return [];
+    };
+    return { isAlone: false, fetch };
+  }
+
+  /** `ask` gives undefined where the other process takes no part yet. */
+  private call<Answer>(
+    from: Process,
+    to: ActorId,
+    ask: (peer: Process) => Promise<Answer> | undefined,
+  ): Promise<Answer> {
     const { network, queue, turns, hosts, answerMs } = this.options;
     const { actor } = from.host;
     return new Promise((resolve, reject) => {
       from.schedule(answerMs, () =>
-        reject(new FlotillaError('OUTCOME_UNKNOWN', 'the link was lost after the batch was sent')),
+        reject(new FlotillaError('OUTCOME_UNKNOWN', 'the link was lost after the request was sent')),
       );
       const answer = (settle: () => void): void => {
         if (!this.isCut(to, actor) && !network.loses()) from.schedule(network.delayMs(), settle);
       };
       if (this.isCut(actor, to) || network.loses()) return;
       queue.after(network.delayMs(), () => {
-        const leader = hosts.get(to);
-        if (leader === undefined) return;
-        turns.inputAfter(0, leader, ({ streams }) => {
-          streams?.onForward(actor, group, batch).then(
-            (proposed) => answer(() => resolve(proposed)),
+        const peer = hosts.get(to);
+        if (peer === undefined) return;
+        turns.inputAfter(0, peer, (process) => {
+          ask(process)?.then(
+            (value) => answer(() => resolve(value)),
             (error: unknown) => answer(() => reject(error)),
           );
         });
