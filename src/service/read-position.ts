@@ -65,15 +65,17 @@ export interface EventBound {
  * The place after an event, or before it where it is included. The event must be one of this stream: a position of
  * another history would silently skip or repeat events.
  */
-export async function startPosition(stream: Stream, bound: EventBound): Promise<ReadPosition> {
+export function startPosition(stream: Stream, bound: EventBound): Promise<ReadPosition> {
   const { id, included, field } = bound;
-  const first = firstPosition(stream);
-  // The last event that was given up: which actor took it in is not known any more, and nothing after it is missing.
-  if (!included && id.counter === first.afterCounter) return first;
-  if (id.counter <= first.afterCounter)
-    throw await removed(stream, `${field}: the event ${included ? '' : 'after '}${formatEventId(id)}`);
-  const { index } = await requireEvent(stream, bound);
-  return { index, afterCounter: counter(included ? id.counter - 1 : id.counter) };
+  return notOvertaken(stream.group, async () => {
+    const first = firstPosition(stream);
+    // The last event that was given up: its actor is not known any more, and nothing after it is missing.
+    if (!included && id.counter === first.afterCounter) return first;
+    if (id.counter <= first.afterCounter)
+      throw await removed(stream, `${field}: the event ${included ? '' : 'after '}${formatEventId(id)}`);
+    const { index } = await requireEvent(stream, bound);
+    return { index, afterCounter: counter(included ? id.counter - 1 : id.counter) };
+  });
 }
 
 /** The last record that a read which ends with this bound looks at, and the counter that it stays below. */

@@ -24,7 +24,7 @@ import {
 import { GlobReads } from './glob-reads.js';
 import type { LogMatches, NamedEvent, StreamLog } from './ports.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
-import { firstOf, notOvertaken, type StreamGroup } from './stream-group.js';
+import { firstOf, indexKeptFrom, notOvertaken, type StreamGroup } from './stream-group.js';
 
 /** Where no conditions were met for so many records, those who append do without the trouble. */
 const UNUSED_RECORDS = 65_536;
@@ -114,7 +114,9 @@ export class ConditionLookup {
       for (const condition of conditions) brokenBy = later(brokenBy, await this.newestSealed(condition, begin));
     // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
-    return { conditions, through, brokenBy };
+    // A removed event breaks nothing. It is the newest that would, so all others are removed, too.
+    const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
+    return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
   }
 
   /** Whether retention has taken an event behind `after`. */
@@ -205,7 +207,7 @@ export class ConditionLookup {
     const matching = new GlobReads(group, stored.search(condition.namespaces, this.turns));
     const { appliedIndex } = group.state;
     let newest: NamedEvent | undefined;
-    const first = await group.indexOfCounter(counter(afterCounter + 1));
+    const first = await indexKeptFrom(group, afterCounter + 1);
     for (let next = first ?? logIndex(appliedIndex + 1); next <= appliedIndex; ) {
       const found = await matching.next(next, appliedIndex);
       for (const event of await inTurns(this.turns, lastOf(found, condition)))

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { FlotillaError, groupId, logIndex, type Random } from '../base/index.js';
+import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
 import type { Clock, Deadlines, Group } from '../group/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
@@ -57,6 +57,15 @@ export function firstOf(group: StreamGroup): LogBegin {
   const { nextCounter, index } = group.begin;
   if (nextCounter < begin.firstCounter) return begin;
   return { firstCounter: nextCounter, index: logIndex(Math.max(index, begin.index)) };
+}
+
+/** The record of the first event that is kept from a counter on; undefined only where that event is still to come. */
+export async function indexKeptFrom(group: StreamGroup, firstCounter: number): Promise<LogIndex | undefined> {
+  for (;;) {
+    const sought = Math.max(firstCounter, firstOf(group).firstCounter);
+    const index = await group.indexOfCounter(counter(sought));
+    if (index !== undefined || sought >= firstOf(group).firstCounter) return index;
+  }
 }
 
 /** Whether a read failed because the begin of the stream, which was at `firstCounter`, has gone on meanwhile. */

@@ -39,7 +39,7 @@ import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, 
 import { inTurns } from './read-turns.js';
 import { RecentParents } from './recent-parents.js';
 import { Retention } from './retention.js';
-import { firstOf, type StreamGroup, type StreamOptions } from './stream-group.js';
+import { firstOf, isOvertaken, notOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
 
 /** What a named producer stamps its batches with. */
@@ -166,8 +166,9 @@ export class Stream {
    * is not known any more.
    */
   async deadLettersOf({ index, firstCounter }: Proposed): Promise<readonly number[]> {
-    if (this.state.validation?.deadLetters !== true || index <= this.first.index) return [];
-    const [record] = await this.group.read(index, index, 1);
+    if (this.state.validation?.deadLetters !== true) return [];
+    const read = async () => (index <= this.first.index ? [] : await this.group.read(index, index, 1));
+    const [record] = await notOvertaken(this.group, read);
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
     if (batch?.header.flags !== DEAD_LETTERS_FLAG) return [];
     return deadLettersIn(await inTurns(this.options.budget.turns, openingStoredBatch(batch)));
@@ -259,8 +260,24 @@ export class Stream {
     const { group, stored } = this.options;
     return {
       matching: (namespaces, mayLookAhead) => new GlobReads(group, stored.search(namespaces, turns), mayLookAhead),
-      list: (listing) => listNamespaces(this, stored, listing, turns),
+      list: (listing) => this.namespaces(listing, turns),
     };
+  }
+
+  /** Where retention overtakes the list, it goes on behind the last name with what is left. */
+  private async *namespaces({ glob, after }: NamespaceListing, turns: Turns): AsyncGenerator<NamespaceCount> {
+    for (let last = after; ; ) {
+      const { firstCounter } = this.first;
+      try {
+        for await (const row of listNamespaces(this, this.options.stored, { glob, after: last }, turns)) {
+          last = Buffer.from(row.name).toString();
+          yield row;
+        }
+        return;
+      } catch (error) {
+        if (!isOvertaken(error, this.group, firstCounter)) throw error;
+      }
+    }
   }
 
   /** What an event caused, directly or not, up to a committed record; see `descendantsOf`. */

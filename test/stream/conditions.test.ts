@@ -1,7 +1,6 @@
 /** Conditions of appends: of several that exclude each other one goes in, whichever node takes them in. */
 import assert from 'node:assert/strict';
-import { EventEmitter, once } from 'node:events';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { actorId, counter, logIndex } from '../../src/base/index.js';
 import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.js';
 import type { BatchTerms } from '../../src/stream/index.js';
@@ -96,39 +95,4 @@ test('what retention took breaks nothing, and nobody can look behind an event th
   assert.equal(await submitted(cluster, 1, '/x', none('/c')), failed);
   assert.equal(await submitted(cluster, 1, '/old', none('/old')), '5');
   assert.equal(await submitted(cluster, 1, '/x', only({ globs: ['/e'], after: idOf(1) })), 'POSITION_REMOVED');
-});
-
-/** Tells the fate of an append that stalls behind `step` until retention has taken both events that stood before it. */
-async function overtakenAt(t: TestContext, step: 'indexOfCounter' | 'read', terms: BatchTerms): Promise<string> {
-  const cluster = await elected();
-  await submitted(cluster, 1, '/a');
-  await submitted(cluster, 1, '/a');
-  // The leader reads its log for conditions now, and not at the stalled step.
-  assert.equal(await submitted(cluster, 1, '/a', none('/a')), failed);
-  const { group } = cluster.stream(1);
-  const retention = new EventEmitter();
-  const original: (...args: never[]) => unknown = group[step].bind(group);
-  const stalled = async (...args: never[]) => (await Promise.all([original(...args), once(retention, 'done')]))[0];
-  const { mock } = t.mock.method(group, step, stalled, { times: 1 });
-  const fate = fateOf(cluster.stream(1).submit(body('/a'), terms));
-  await cluster.settle();
-  assert.equal(mock.callCount(), 1);
-
-  await submitted(cluster, 1, '/b');
-  const changed = cluster.stream(1).changeSettings({ maxEvents: 1 });
-  await cluster.advanceUntil('the log gives up two events', 20_000, () => group.begin.nextCounter === 3);
-  await changed;
-  // Another condition makes the leader forget them.
-  assert.equal(await submitted(cluster, 1, '/c', none('/c')), '4');
-  retention.emit('done');
-  await cluster.commitIsKnown();
-  return place(fate);
-}
-
-test('a condition behind the last event that retention takes holds, also where it is taken meanwhile', async (t) => {
-  assert.equal(await overtakenAt(t, 'indexOfCounter', only({ globs: ['/a'], after: idOf(2) })), '5');
-});
-
-test('a condition does not hold because retention takes the event that breaks it meanwhile', async (t) => {
-  assert.equal(await overtakenAt(t, 'read', only({ globs: ['/a'], after: idOf(1) })), 'POSITION_REMOVED');
 });

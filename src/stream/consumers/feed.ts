@@ -107,10 +107,10 @@ export class Feed {
   /** What retention has given up can't be read any more: the group goes on behind it. */
   private skipRemoved(): number {
     const { firstCounter, index } = firstOf(this.options.group);
-    const skipped = firstCounter - 1 - this.through;
-    if (skipped <= 0) return 0;
-    this.through = firstCounter - 1;
+    // Also where no event is skipped: the next record may be one without events.
     if (this.next !== undefined && this.next <= index) this.next = undefined;
+    const skipped = Math.max(0, firstCounter - 1 - this.through);
+    this.through += skipped;
     return skipped;
   }
 }

@@ -4,7 +4,7 @@ import type { CounterRange } from '../../machine/stream/index.js';
 import { GlobReads } from '../glob-reads.js';
 import type { LogMatches, StreamLog, Turns } from '../ports.js';
 import { inTurns } from '../read-turns.js';
-import { firstOf, isOvertaken, type StreamGroup } from '../stream-group.js';
+import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { selected } from './selected.js';
 
@@ -29,7 +29,7 @@ export async function* parkedCopies(
     const begin = firstOf(group);
     const from = Math.max(first, begin.firstCounter);
     if (from > last) return;
-    next ??= (await group.indexOfCounter(counter(from))) ?? logIndex(end + 1);
+    next ??= (await indexKeptFrom(group, from)) ?? logIndex(end + 1);
     next = logIndex(Math.max(next, begin.index + 1));
     if (next > end) return;
     let found: LogMatches;

@@ -1,0 +1,171 @@
+/** Retention moves the begin of a stream at any moment, also between two steps of a search. */
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { type TestContext, test } from 'node:test';
+import { actorId, counter, present } from '../../src/base/index.js';
+import { type ConditionTerms, compileConditions, compileGlob, type EventId } from '../../src/event/index.js';
+import { startPosition } from '../../src/service/read-position.js';
+import { Feed } from '../../src/stream/consumers/feed.js';
+import { GroupShare } from '../../src/stream/consumers/group-memory.js';
+import { UNDIVIDED } from '../../src/stream/index.js';
+import { packBody } from '../../src/wire/index.js';
+import { type Fate, fateOf } from '../support/group-parts.js';
+import { TestCluster } from '../support/test-cluster.js';
+
+const data = new Uint8Array(0);
+const idOf = (place: number): EventId => ({ counter: counter(place), actor: actorId(1) });
+const told = ({ value, code }: Fate<{ firstCounter: number }>) => value?.firstCounter ?? code;
+
+/** A leader with an event of type `made` in each of these namespaces, and no records in memory. */
+async function holding(t: TestContext, ...namespaces: string[]) {
+  const cluster = new TestCluster({ cacheBytes: 1 });
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  const submit = (namespace: string, ...terms: ConditionTerms[]) =>
+    fateOf(stream.submit(packBody([{ namespace, type: 'made', data }]), { conditions: compileConditions(terms) }));
+  const append = async (namespace: string, ...terms: ConditionTerms[]) => {
+    const fate = submit(namespace, ...terms);
+    await cluster.commitIsKnown();
+    return told(fate);
+  };
+  /** Resolves when the log has given up all events before this counter. */
+  const keepFrom = async (first: number): Promise<void> => {
+    const changed = stream.changeSettings({ maxEvents: stream.state.nextCounter - first });
+    await cluster.advanceUntil('the log is cut', 20_000, () => stream.group.begin.nextCounter === first);
+    await changed;
+  };
+  /** One call of a method of the group stalls before or after its work, until the result is called. */
+  const stall = (when: 'before' | 'after', step: 'indexOfCounter' | 'read', onCall = 0) => {
+    const gate = new EventEmitter();
+    const original: (...args: never[]) => unknown = stream.group[step].bind(stream.group);
+    let calls = 0;
+    t.mock.method(stream.group, step, async (...args: never[]) => {
+      if (calls++ !== onCall) return original(...args);
+      const opened = once(gate, 'open');
+      if (when === 'before') await opened;
+      return (await Promise.all([original(...args), opened]))[0];
+    });
+    return async (): Promise<void> => {
+      assert.ok(gate.emit('open'), `no ${step} has stalled`);
+      await cluster.commitIsKnown();
+    };
+  };
+  for (const namespace of namespaces) await append(namespace);
+  return { cluster, stream, submit, append, keepFrom, stall };
+}
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+test('a removed event breaks no condition, although the leader remembers it', async (t) => {
+  const { append, keepFrom } = await holding(t, '/old', '/b', '/c');
+  assert.equal(await append('/old', { globs: ['/old'] }), 'CONDITION_FAILED');
+  await keepFrom(2);
+  assert.equal(await append('/old', { globs: ['/old'] }), 4);
+});
+
+test('a condition behind the last event that retention takes holds, also where it is taken meanwhile', async (t) => {
+  const { cluster, submit, keepFrom, stall } = await holding(t, '/a', '/a', '/b');
+  const goOn = stall('after', 'indexOfCounter');
+  const fate = submit('/a', { globs: ['/a'], after: idOf(2) });
+  await cluster.settle();
+  await keepFrom(3);
+  await goOn();
+  assert.equal(told(fate), 4);
+});
+
+test('a condition does not hold because retention takes the event that breaks it meanwhile', async (t) => {
+  const { cluster, submit, append, keepFrom, stall } = await holding(t, '/a', '/a', '/b');
+  // The leader reads its log for conditions now, and not at the stalled step.
+  assert.equal(await append('/a', { globs: ['/a'] }), 'CONDITION_FAILED');
+  const goOn = stall('after', 'read');
+  const fate = submit('/a', { globs: ['/a'], after: idOf(1) });
+  await cluster.settle();
+  await keepFrom(3);
+  await goOn();
+  assert.equal(told(fate), 'POSITION_REMOVED');
+});
+
+test('a search for types goes on behind what retention takes meanwhile', async (t) => {
+  const { cluster, stream, submit, keepFrom, stall } = await holding(t, '/x', '/x', '/user', '/y');
+  // As if all of it stood in sealed segments: the storage in memory has no indexes.
+  const { stored } = stream['options'];
+  const { appliedIndex } = stream.state;
+  t.mock.method(stored, 'indexedThrough', () => appliedIndex);
+  t.mock.method(stored, 'newest', async () => ({ namespace: '/user', id: idOf(3) }));
+  const goOn = stall('before', 'indexOfCounter');
+  const fate = submit('/user', { globs: ['/user'], types: ['made'] });
+  await cluster.settle();
+  await keepFrom(3);
+  await goOn();
+  assert.equal(told(fate), 'CONDITION_FAILED');
+});
+
+test('parked events that are kept are found where retention takes older events meanwhile', async (t) => {
+  const { cluster, stream, append, keepFrom, stall } = await holding(t, '/a', '/a');
+  await Promise.all([stream.appendOwn(actorId(1), [{ namespace: '/$parked/g/a', data }]), cluster.commitIsKnown()]);
+  await append('/b');
+  const goOn = stall('before', 'indexOfCounter', 1);
+  const copies = all(stream.parkedCopies('g', [1, 4], UNDIVIDED));
+  await keepFrom(3);
+  await goOn();
+  assert.deepEqual(
+    (await copies).flat().map(({ id }) => id.counter),
+    [3],
+  );
+});
+
+test('a list of namespaces names what is left where retention overtakes it', async (t) => {
+  const { stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c', '/d');
+  const goOn = stall('before', 'read');
+  const rows = fateOf(all(stream.byNamespace().list({ glob: compileGlob('/*'), after: '' })));
+  await keepFrom(3);
+  await goOn();
+  assert.deepEqual(
+    rows.value?.map(({ name }) => Buffer.from(name).toString()),
+    ['/c', '/d'],
+  );
+});
+
+test('a read begins behind the last event that retention takes, also where it is taken meanwhile', async (t) => {
+  const { stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c');
+  const goOn = stall('before', 'indexOfCounter');
+  const position = fateOf(startPosition(stream, { id: idOf(2), included: false, field: 'start_after' }));
+  await keepFrom(3);
+  await goOn();
+  assert.equal(position.value?.afterCounter, 2);
+});
+
+test('a committed batch gets its receipt where retention takes it while its dead letters are read', async (t) => {
+  const { cluster, stream, submit, append, keepFrom, stall } = await holding(t);
+  const fate = submit('/a');
+  await cluster.commitIsKnown();
+  await append('/b');
+  await Promise.all([stream.changeSettings({}, { deadLetters: true }), cluster.commitIsKnown()]);
+  const goOn = stall('before', 'read');
+  const deadLetters = fateOf(stream.deadLettersOf(present(fate.value, 'it is committed')));
+  await keepFrom(2);
+  await goOn();
+  assert.deepEqual(deadLetters.value, []);
+});
+
+test('a group goes on where retention takes no event of it, but the record at which it stood', async (t) => {
+  const { cluster, stream, append, keepFrom } = await holding(t, '/a', '/a');
+  const { group, stored, budget } = stream['options'];
+  const filter = { globs: ['/*'], exclude: [], types: [], where: [], ignoreCase: false };
+  const memory = new GroupShare(budget.groupMemory);
+  const feed = new Feed({ group, stored, turns: budget.turns, memory, name: 'g', filter, position: 0, settled: [] });
+  const { signal } = new AbortController();
+  const read = async () => (await Promise.all([feed.read(signal), cluster.settle()]))[0];
+  assert.equal((await read()).through, 2);
+  await Promise.all([stream.changeSettings({ maxEvents: 100 }), cluster.commitIsKnown()]);
+  await append('/b');
+  await keepFrom(3);
+  assert.deepEqual(
+    (await read()).events.map((event) => event.counter),
+    [3],
+  );
+});
