@@ -108,10 +108,11 @@ export class ConditionLookup {
     const { begin, end: through } = this;
     if (refusal !== undefined) return { conditions, through, refusal };
     const seen = before?.through ?? logIndex(0);
-    let brokenBy = (await inTurns(this.turns, this.recent.breaking(conditions, seen))) ?? before?.brokenBy;
+    let brokenBy = await inTurns(this.turns, this.recent.breaking(conditions, seen));
     // What the indexes hold is older.
     if (brokenBy === undefined && begin > seen)
       for (const condition of conditions) brokenBy = later(brokenBy, await this.newestSealed(condition, begin));
+    brokenBy = later(brokenBy, before?.brokenBy);
     // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
     // A removed event breaks nothing. It is the newest that would, so all others are removed, too.

@@ -104,6 +104,19 @@ test('a search for types goes on behind what retention takes meanwhile', async (
   assert.equal(told(fate), 'CONDITION_FAILED');
 });
 
+test('a second look finds what was sealed since the first, although the event found then is removed', async (t) => {
+  const { stream, append, keepFrom } = await holding(t, '/user');
+  const conditions = compileConditions([{ globs: ['/user'] }]);
+  const before = await stream['conditions'].look(conditions);
+  assert.equal(before.brokenBy?.counter, 1);
+  await append('/user');
+  await keepFrom(2);
+  const { stored } = stream['options'];
+  t.mock.method(stored, 'indexedThrough', () => stream.state.appliedIndex);
+  t.mock.method(stored, 'newest', async () => ({ namespace: '/user', id: idOf(2) }));
+  assert.equal((await stream['conditions'].look(conditions, before)).brokenBy?.counter, 2);
+});
+
 test('parked events that are kept are found where retention takes older events meanwhile', async (t) => {
   const { cluster, stream, append, keepFrom, stall } = await holding(t, '/a', '/a');
   await Promise.all([stream.appendOwn(actorId(1), [{ namespace: '/$parked/g/a', data }]), cluster.commitIsKnown()]);
