@@ -56,9 +56,10 @@ export interface BackupRun {
 export async function backUp({ client, stream, directory, onProgress }: BackupOptions): Promise<BackupRun> {
   const path = resolve(directory);
   const release = await holdBackupFolder(path);
+  let manifest: BackupManifest | undefined;
   try {
     const folder = await BackupFolder.open(path);
-    const { manifest } = folder;
+    manifest = folder.manifest;
     if (manifest !== undefined && manifest.stream.toLowerCase() !== stream.toLowerCase())
       throw new FlotillaError(
         'INVALID_ARGUMENT',
@@ -88,7 +89,7 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the copy ended before it began');
     return { backup: summaryOf(path, await run.writer.finish(run.start.confirmed)), addedRecords, addedBytes };
   } catch (error) {
-    throw error instanceof FlotillaError ? explained(error, path) : unwritable(error, path);
+    throw error instanceof FlotillaError ? explained(error, path, manifest) : unwritable(error, path);
   } finally {
     await release();
   }
@@ -140,8 +141,12 @@ export function summaryOf(directory: string, manifest: BackupManifest): BackupSu
   };
 }
 
-/** What a refusal means to whoever holds the backup. */
-function explained(error: FlotillaError, path: string): FlotillaError {
+/** What a refusal means to whoever holds the backup. `manifest`: undefined before its first run has ended. */
+function explained(error: FlotillaError, path: string, manifest: BackupManifest | undefined): FlotillaError {
+  if (error.code === 'POSITION_REMOVED' && manifest === undefined) {
+    const message = `retention removed records while the first backup into ${path} copied them: run it again`;
+    return new FlotillaError(error.code, `${message} (${error.message})`, { cause: error });
+  }
   const why = {
     POSITION_MISMATCH:
       `the stream does not continue the backup in ${path}: it was restored or recovered since, or it is another ` +

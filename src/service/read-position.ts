@@ -118,7 +118,7 @@ async function requireEvent(stream: Stream, bound: EventBound): Promise<StoredEv
 
 /** The event with that counter, of whichever actor; undefined where there is none yet. Throws where it is removed. */
 async function find(stream: Stream, id: EventId, field: string): Promise<StoredEvent | undefined> {
-  const found = await locate(stream, id.counter);
+  const found = await notOvertaken(stream.group, () => locate(stream, id.counter));
   if (found !== undefined || id.counter > firstPosition(stream).afterCounter) return found;
   throw await removed(stream, `${field}: ${formatEventId(id)}`);
 }

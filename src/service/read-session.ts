@@ -4,7 +4,7 @@ import { hasRetention } from '../machine/stream/index.js';
 import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../stream/index.js';
 import type { GatheredEvents, LogRecord } from '../wire/index.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
-import { type CommittedEnd, committedEnd, keptFrom, lastCounterAt, locate } from './read-position.js';
+import { type CommittedEnd, committedEnd, keptFrom, lastCounterAt, locate, removed } from './read-position.js';
 import { backwardRecords, batchesIn, type ReadRange, resolveRange, selecting } from './read-range.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 import type { Reader } from './reading.js';
@@ -59,9 +59,11 @@ export class ReadSession {
     try {
       await this.send(range);
     } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
       // What stands before damage is served.
-      if (error instanceof FlotillaError && error.code === 'DATA_LOSS') await chunks.flush();
-      throw error;
+      if (error.code === 'DATA_LOSS') await chunks.flush();
+      // The log speaks of records; the reader needs the event that it can go on with.
+      throw error.code === 'POSITION_REMOVED' ? await removed(stream, 'the next event') : error;
     }
   }
 

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { verifyBackup } from '../../src/offline/backup.js';
+import { FlotillaError } from '../../src/base/index.js';
+import { backUp, verifyBackup } from '../../src/offline/backup.js';
 import { BackupFolder, holdBackupFolder } from '../../src/offline/backup-folder.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { checksums, copyOf, scratchDirectory } from '../storage/fixture.js';
@@ -42,6 +43,18 @@ test('a second backup takes only what is new, and many small ones do not become 
   }
   assert.ok(files <= 10, `${files} files`);
   assert.equal((await readdir(path)).length, files + 2, 'what others have taken the place of is gone');
+});
+
+test('a first backup that retention overtakes is to be run again; a later one is to be begun anew', async (t) => {
+  const directory = await scratchDirectory(t);
+  const readLog = (): never => {
+    throw new FlotillaError('POSITION_REMOVED', 'record 3 was given up');
+  };
+  const run = () => backUp({ client: { readLog }, stream: 'default', directory });
+  await assert.rejects(run(), { code: 'POSITION_REMOVED', message: /first backup .*: run it again/ });
+  const log = new StreamLog();
+  await backUpRecords(directory, log, log.addMany(2));
+  await assert.rejects(run(), { code: 'POSITION_REMOVED', message: /begin a new backup in an empty directory/ });
 });
 
 test('a backup that is interrupted anywhere leaves the one before or a later one, and the next goes on', async (t) => {

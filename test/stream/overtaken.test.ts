@@ -3,12 +3,19 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { actorId, counter, present } from '../../src/base/index.js';
-import { type ConditionTerms, compileConditions, compileGlob, type EventId } from '../../src/event/index.js';
-import { startPosition } from '../../src/service/read-position.js';
+import {
+  type ConditionTerms,
+  compileConditions,
+  compileGlob,
+  type EventId,
+  formatEventId,
+} from '../../src/event/index.js';
+import { eventAt, startPosition } from '../../src/service/read-position.js';
 import { Feed } from '../../src/stream/consumers/feed.js';
 import { GroupShare } from '../../src/stream/consumers/group-memory.js';
-import { UNDIVIDED } from '../../src/stream/index.js';
+import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
+import { readWith } from '../service/read-fixture.js';
 import { type Fate, fateOf } from '../support/group-parts.js';
 import { TestCluster } from '../support/test-cluster.js';
 
@@ -150,6 +157,23 @@ test('a read begins behind the last event that retention takes, also where it is
   await keepFrom(3);
   await goOn();
   assert.equal(position.value?.afterCounter, 2);
+});
+
+test('a read and a get that retention overtakes name the first event that is left', async (t) => {
+  const asks = [(stream: Stream) => readWith(stream, {}), (stream: Stream) => eventAt(stream, idOf(1), 'id')];
+  for (const [at, ask] of asks.entries()) {
+    const { cluster, stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c');
+    // A read first looks up its last event.
+    const goOn = stall('before', 'read', at === 0 ? 1 : 0);
+    const refused = assert.rejects(ask(stream), {
+      code: 'POSITION_REMOVED',
+      message: new RegExp(`its first event is ${formatEventId(idOf(3))}$`),
+    });
+    await cluster.settle();
+    await keepFrom(3);
+    await goOn();
+    await refused;
+  }
 });
 
 test('a committed batch gets its receipt where retention takes it while its dead letters are read', async (t) => {
