@@ -90,14 +90,8 @@ export class ConditionLookup {
   private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
-    const { appliedIndex } = state;
-    this.lookedAt = appliedIndex;
-    while (this.end < appliedIndex) {
-      this.reading ??= this.readOn().finally(() => {
-        this.reading = undefined;
-      });
-      await this.reading;
-    }
+    this.lookedAt = state.appliedIndex;
+    await this.readThrough(state.appliedIndex);
     let refusal = await this.refusalOf(conditions);
     if (refusal !== undefined) {
       // Others may have replaced this leader, and have acknowledged what it lacks.
@@ -105,19 +99,27 @@ export class ConditionLookup {
       if (this.options.group.role !== 'leader') return { conditions, through: logIndex(0) };
       refusal = await this.refusalOf(conditions);
     }
-    const { begin, end: through } = this;
+    const through = this.end;
     if (refusal !== undefined) return { conditions, through, refusal };
-    const seen = before?.through ?? logIndex(0);
-    let brokenBy = await inTurns(this.turns, this.recent.breaking(conditions, seen));
-    // What the indexes hold is older.
-    if (brokenBy === undefined && begin > seen)
-      for (const condition of conditions) brokenBy = later(brokenBy, await this.newestSealed(condition, begin));
-    brokenBy = later(brokenBy, before?.brokenBy);
+    const brokenBy = later(await this.newestBreaking(conditions, before?.through ?? logIndex(0)), before?.brokenBy);
     // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
     // A removed event breaks nothing. It is the newest that would, so all others are removed, too.
     const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
     return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
+  }
+
+  /** The newest event that breaks one of the conditions. The records up to `seen` were searched before. */
+  private async newestBreaking(
+    conditions: readonly AppendCondition[],
+    seen: LogIndex,
+  ): Promise<NewestEvent | undefined> {
+    const { begin } = this;
+    let newest = await inTurns(this.turns, this.recent.breaking(conditions, seen));
+    // What the indexes hold is older.
+    if (newest === undefined && begin > seen)
+      for (const condition of conditions) newest = later(newest, await this.newestSealed(condition, begin));
+    return newest;
   }
 
   /** Whether retention has taken an event behind `after`. */
@@ -152,6 +154,16 @@ export class ConditionLookup {
     const [record] = await group.read(index, index, 1);
     const batches = record === undefined ? [] : batchesOf(record);
     return batches.find(({ header }) => sought < header.baseCounter + header.count)?.header.actor;
+  }
+
+  /** All searches share one read. */
+  private async readThrough(index: LogIndex): Promise<void> {
+    while (this.end < index) {
+      this.reading ??= this.readOn().finally(() => {
+        this.reading = undefined;
+      });
+      await this.reading;
+    }
   }
 
   /** Takes in what has taken effect since, some of it. */
