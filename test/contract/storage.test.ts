@@ -1,74 +1,22 @@
 /** What src/group/ports.ts promises of `Storage` and `GroupLog`, of every implementation that there is. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter, FlotillaError, type LogIndex, logIndex, term } from '../../src/base/index.js';
-import type { GroupLog, PersistRequest, Storage } from '../../src/group/index.js';
+import { actorId, counter, logIndex, term } from '../../src/base/index.js';
+import type { PersistRequest } from '../../src/group/index.js';
 import { timeBound } from '../../src/machine/stream/index.js';
-import { type Checkpoint, type LogRecord, RECORD_HEADER_BYTES, tailAfter } from '../../src/wire/index.js';
-import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain, stateAfter } from '../storage/fixture.js';
-import { GROUPS, STORAGES, type StorageUnderTest } from './implementations.js';
-
-const END = logIndex(Number.MAX_SAFE_INTEGER);
-
-/** Everything that a group's log holds above its begin. */
-async function readAll(storage: Storage, begin = 0, group = GROUP): Promise<LogRecord[]> {
-  const records: LogRecord[] = [];
-  for (;;) {
-    const from = logIndex(begin + records.length + 1);
-    const part = await storage.group(group).read(from, END, 4096);
-    if (part.length === 0) return records;
-    records.push(...part);
-  }
-}
-
-/** A log of 101 records over several segments, committed up to 90, with a change of members at record 43. */
-async function fill({ storage }: StorageUnderTest): Promise<RecordChain> {
-  const chain = new RecordChain();
-  for (let write = 0; write < 50; write++) {
-    await storage.persist(append(chain.addMany(2, { bytes: 400, events: 2, term: 1 + Math.floor(write / 20) })));
-    if (write === 20) await storage.persist(append([chain.add({ membership: membershipOf(1, 2, 3) })]));
-  }
-  await commit(storage, chain, 90);
-  return chain;
-}
-
-/** As a replica does it: what is committed is applied, and the state is stored wherever a checkpoint is due. */
-async function commit(storage: Storage, chain: RecordChain, index: number): Promise<void> {
-  const log = storage.group(GROUP);
-  log.noteCommitted(logIndex(index));
-  for (
-    let due = log.checkpointDue(logIndex(0));
-    due !== undefined && due <= index;
-    due = log.checkpointDue(logIndex(due + 1))
-  )
-    await storage.persist([
-      { group: GROUP, records: [], checkpoint: { index: due, state: stateAfter(chain.records.slice(0, due)) } },
-    ]);
-}
-
-const cutThrough = (index: LogIndex): PersistRequest[] => [{ group: GROUP, records: [], cutThrough: index }];
-
-/** A later history, which begins behind record 200. */
-function laterLog(): { snapshot: Checkpoint; chain: RecordChain; request: PersistRequest } {
-  const others = new RecordChain();
-  others.addMany(200, { term: 7, events: 3 });
-  const before = others.tail;
-  const chain = new RecordChain(before);
-  chain.addMany(3, { term: 7 });
-  const state = stateAfter(others.records);
-  const snapshot = {
-    incarnation: INCARNATION,
-    before,
-    membership: membershipOf(1, 2, 3),
-    membershipIndex: logIndex(199),
-    state,
-  };
-  return {
-    snapshot,
-    chain,
-    request: { group: GROUP, snapshot, records: chain.records, hardState: { term: term(7), vote: undefined } },
-  };
-}
+import { RECORD_HEADER_BYTES } from '../../src/wire/index.js';
+import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain } from '../storage/fixture.js';
+import { GROUPS, STORAGES } from './implementations.js';
+import {
+  assertCheckpoint,
+  assertRemoved,
+  commit,
+  cutThrough,
+  fill,
+  laterLog,
+  readAll,
+  tailAt,
+} from './storage-fixture.js';
 
 for (const implementation of STORAGES) {
   describe(implementation.name, () => {
@@ -384,23 +332,5 @@ for (const implementation of STORAGES) {
       assert.equal(storage.group(GROUP).recovered.begin.index, point);
       assert.deepEqual(checksums(await readAll(storage, point)), checksums(chain.records.slice(point)));
     });
-  });
-}
-
-function tailAt(chain: RecordChain, index: number): ReturnType<typeof tailAfter> {
-  return tailAfter(chain.records[index - 1] ?? assert.fail(`there is a record ${index}`));
-}
-
-async function assertCheckpoint(log: GroupLog, chain: RecordChain, index: LogIndex): Promise<void> {
-  const { incarnation, before, membership, membershipIndex } = await log.checkpointAt(index);
-  assert.equal(incarnation, INCARNATION);
-  if (index > 0) assert.deepEqual(before, tailAt(chain, index));
-  const [at, voters] = index >= 43 ? [43, 3] : [0, 1];
-  assert.deepEqual([membershipIndex, membership.voters.length], [at, voters]);
-}
-
-async function assertRemoved(log: GroupLog, index: number): Promise<void> {
-  await assert.rejects(log.read(logIndex(index), logIndex(index), 1), (error) => {
-    return error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
   });
 }

@@ -1,7 +1,6 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, extname, join } from 'node:path';
-import { LONG_FILES } from './ratchets.js';
 
 /** One broken rule, as a line that says where and what. */
 export type Finding = string;
@@ -28,10 +27,8 @@ export function houseFiles(root: string): string[] {
 export function longFiles(root: string): Finding[] {
   return codeFiles(root).flatMap((path) => {
     const lines = read(root, path).trimEnd().split('\n').length;
-    const most = LONG_FILES[path] ?? LINES_MAX;
-    if (lines > most)
-      return [`${path} has ${lines} lines, more than ${most}: which of its ideas wants a file of its own?`];
-    return path in LONG_FILES && lines <= LINES_MAX ? [`${path} needs its ratchet no more`] : [];
+    if (lines <= LINES_MAX) return [];
+    return [`${path} has ${lines} lines, more than ${LINES_MAX}: which of its ideas wants a file of its own?`];
   });
 }
 

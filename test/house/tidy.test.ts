@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import * as v from 'valibot';
 import { callbacksIntoDecisions, impurities } from './pure-rules.js';
-import { COLLABORATORS, LATE_FIELDS } from './ratchets.js';
 import {
   type Finding,
   foldersWithoutEntry,
@@ -60,7 +59,7 @@ test('pure folders pull nothing from outside while they decide', () => none(call
 
 test('no class is given more than it can be about, or hands out functions before what they need is there', () => {
   const program = programOf(ROOT);
-  none([...collaborators(ROOT, program, COLLABORATORS), ...lateFields(ROOT, program, LATE_FIELDS)]);
+  none([...collaborators(ROOT, program), ...lateFields(ROOT, program)]);
 });
 
 test('npm scripts use no shell syntax beyond &&', () => none(shellSyntax(manifest.scripts)));

@@ -34,16 +34,12 @@ test('the wiring rules count what a class is given, and see what is handed out t
   plant('src/node/crowded.ts', CROWDED);
   plant('src/node/hasty.ts', HASTY);
   const program = programOf(tree);
-  const found = (ratchet: Readonly<Record<string, number>>) => collaborators(tree, program, ratchet);
   assert.match(
-    found({}).join('\n'),
-    /^src\/node\/crowded\.ts: Crowded is given 9 collaborators, more than 8: one, two,/,
+    collaborators(tree, program).join('\n'),
+    /^src\/node\/crowded\.ts: Crowded is given 9 collaborators, more than 8: one, two,.*$/,
   );
-  assert.deepEqual(found({ Crowded: 9 }), []);
-  assert.match(found({ Crowded: 9, Hasty: 9 }).join('\n'), /^src\/node\/hasty\.ts: Hasty needs its ratchet no more$/);
-  assert.deepEqual(lateFields(tree, program, []), [
+  assert.deepEqual(lateFields(tree, program), [
     'src/node/hasty.ts: a function that reaches into Hasty.second is handed out before that is assigned',
   ]);
-  assert.deepEqual(lateFields(tree, program, ['Hasty.second']), []);
   for (const path of ['src/node/crowded.ts', 'src/node/hasty.ts']) remove(path);
 });

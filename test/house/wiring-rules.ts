@@ -19,19 +19,16 @@ export function programOf(root: string): ts.Program {
 
 /**
  * Counts what a class is given to work with: parameters of its constructor, and properties of the options among them,
- * that are functions or have methods. Values, such as numbers, settings and records, do not count. `ratchet` names the
- * classes that may have more, with their number.
+ * that are functions or have methods. Values, such as numbers, settings and records, do not count.
  */
-export function collaborators(root: string, program: ts.Program, ratchet: Readonly<Record<string, number>>): Finding[] {
+export function collaborators(root: string, program: ts.Program): Finding[] {
   const checker = program.getTypeChecker();
   return productionClasses(root, program).flatMap(([path, node]) => {
     const given = constructorOf(node)?.parameters.flatMap((parameter) => collaboratorsIn(checker, root, parameter));
     const count = new Set(given).size;
     const name = node.name?.text ?? '';
-    const most = ratchet[name] ?? COLLABORATORS_MAX;
-    if (count > most)
-      return [`${path}: ${name} is given ${count} collaborators, more than ${most}: ${given?.join(', ')}`];
-    return name in ratchet && count <= COLLABORATORS_MAX ? [`${path}: ${name} needs its ratchet no more`] : [];
+    if (count <= COLLABORATORS_MAX) return [];
+    return [`${path}: ${name} is given ${count} collaborators, more than ${COLLABORATORS_MAX}: ${given?.join(', ')}`];
   });
 }
 
@@ -76,14 +73,12 @@ function isNamedHere(root: string, symbol: ts.Symbol): boolean {
 
 /**
  * A function that is handed to a collaborator, and reaches into a field that is assigned only later, works by the luck
- * of when it is called: what belongs together was cut apart. `ratchet` names the fields that may be, as `Class.field`.
+ * of when it is called: what belongs together was cut apart.
  */
-export function lateFields(root: string, program: ts.Program, ratchet: readonly string[]): Finding[] {
+export function lateFields(root: string, program: ts.Program): Finding[] {
   return productionClasses(root, program).flatMap(([path, node]) => {
     const late = [...new Set(lateFieldsOf(node))].map((field) => `${node.name?.text}.${field}`);
-    return late
-      .filter((field) => !ratchet.includes(field))
-      .map((field) => `${path}: a function that reaches into ${field} is handed out before that is assigned`);
+    return late.map((field) => `${path}: a function that reaches into ${field} is handed out before that is assigned`);
   });
 }
 

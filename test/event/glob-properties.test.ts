@@ -1,0 +1,136 @@
+/** The glob matcher against its plain reference, on generated patterns and names. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { compileGlob } from '../../src/event/index.js';
+import { referenceGlob } from './glob-reference.js';
+
+const patternText = fc.string({
+  unit: fc.constantFrom('/', '/', '.', 'a', 'b', '*', '**', '?', '[', ']', '!', '-', '$', '😀', '[a]', '[!a]', '/**/'),
+  maxLength: 9,
+});
+const nameText = fc.string({
+  unit: fc.constantFrom('/', '/', '.', 'a', 'b', '$', '😀', ']', '-', '!'),
+  maxLength: 9,
+});
+
+test('agrees on every name, and on what is refused', () => {
+  fc.assert(
+    fc.property(patternText, fc.array(nameText, { minLength: 1, maxLength: 12 }), (pattern, names) => {
+      const reference = referenceGlob(pattern);
+      if (reference === undefined) {
+        assert.throws(() => compileGlob(pattern), { code: 'INVALID_ARGUMENT' });
+        return;
+      }
+      const glob = compileGlob(pattern);
+      for (const name of names) {
+        assert.equal(glob.matches(name), reference(name), `${JSON.stringify(pattern)} on ${JSON.stringify(name)}`);
+        if (glob.matches(name)) assert.ok(name.startsWith(glob.literalPrefix));
+      }
+    }),
+    { numRuns: 1500 },
+  );
+});
+
+test('agrees on all short names for all short patterns', () => {
+  const names = combinations(['/', '.', 'a'], 5);
+  for (const pattern of combinations(['/', '.', 'a', '*', '**', '?'], 4)) {
+    const reference = referenceGlob(pattern);
+    if (reference === undefined) {
+      assert.throws(() => compileGlob(pattern), { code: 'INVALID_ARGUMENT' });
+      continue;
+    }
+    const glob = compileGlob(pattern);
+    for (const name of names) {
+      if (glob.matches(name) !== reference(name))
+        assert.fail(`${JSON.stringify(pattern)} on ${JSON.stringify(name)}: ${glob.matches(name)}`);
+    }
+  }
+});
+
+// The states of a long pattern fill several words, between which each step carries.
+test('agrees on long patterns and names', () => {
+  const part = fc.constantFrom(
+    '?',
+    '[a-c]',
+    '[!b]',
+    '/',
+    '.',
+    'b',
+    'é',
+    '😀',
+    'a'.repeat(29),
+    'ab'.repeat(16),
+    '/b'.repeat(15),
+  );
+  const wild = fc.constantFrom('*', '/**/', '');
+  fc.assert(
+    fc.property(
+      fc.array(part, { minLength: 1, maxLength: 8 }),
+      fc.array(wild, { maxLength: 3 }),
+      fc.infiniteStream(fc.nat()),
+      (parts, wilds, choices) => {
+        const choose = (count: number): number => (choices.next().value ?? 0) % count;
+        const units = [...parts];
+        for (const each of wilds) units.splice(choose(units.length + 1), 0, each);
+        const pattern = units.join('');
+        const reference = referenceGlob(pattern);
+        if (reference === undefined) return;
+        // Names that nearly match: what stands for each unit, or for a moment something else.
+        const standIns: Record<string, readonly string[]> = {
+          '*': ['', 'ab', 'a'.repeat(40)],
+          '/**/': ['/', '/b/', `/${'b/'.repeat(20)}`],
+        };
+        for (let round = 0; round < 8; round++) {
+          const name = units
+            .map((unit) => {
+              const choicesOf =
+                standIns[unit] ??
+                (unit === '?' || unit.startsWith('[') ? ['a', 'c', 'b', '😀'] : [unit, unit, unit, `${unit}a`]);
+              return choicesOf[choose(choicesOf.length)] ?? '';
+            })
+            .join('');
+          assert.equal(compileGlob(pattern).matches(name), reference(name), `${pattern} on ${name}`);
+        }
+      },
+    ),
+    { numRuns: 400 },
+  );
+});
+
+test('agrees that a pattern which ends in a slash matches only names that do', () => {
+  fc.assert(
+    fc.property(patternText, nameText, (pattern, name) => {
+      fc.pre(name !== '' && referenceGlob(`${pattern}/`) !== undefined);
+      if (compileGlob(`${pattern}/`).matches(name)) assert.ok(name.endsWith('/'), `${pattern}/ on ${name}`);
+    }),
+  );
+});
+
+test('agrees on paths with several recursive parts and leading dots', () => {
+  const part = fc.constantFrom('**', '**', '*', 'a', '.a', '*.a', '?', '[!b]*', '');
+  const component = fc.constantFrom('a', 'b', '.a', 'b.a', '', '.b');
+  fc.assert(
+    fc.property(
+      fc.array(part, { minLength: 1, maxLength: 7 }),
+      fc.array(component, { minLength: 1, maxLength: 7 }),
+      (parts, components) => {
+        const pattern = parts.join('/');
+        const name = components.join('/');
+        fc.pre(pattern !== '');
+        assert.equal(compileGlob(pattern).matches(name), referenceGlob(pattern)?.(name), `${pattern} on ${name}`);
+      },
+    ),
+    { numRuns: 2000 },
+  );
+});
+
+function combinations(units: readonly string[], maxLength: number): string[] {
+  let longest = [''];
+  const all = [''];
+  for (let length = 1; length <= maxLength; length++) {
+    longest = longest.flatMap((text) => units.map((unit) => text + unit));
+    all.push(...longest);
+  }
+  return all;
+}
