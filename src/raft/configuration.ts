@@ -3,7 +3,7 @@ import { type ActorId, assert, invalidArgument, type LogIndex, present, type Sea
 /**
  * The members, by their parts. While `outgoing` is not empty the configuration is joint:
  * every decision needs a majority of `voters` and one of `outgoing`
- * (dissertation, section 4.3). Learners receive the log and count for nothing.
+ * (dissertation, section 4.3). Learners receive the log and count in no majority.
  */
 export interface Configuration {
   readonly voters: readonly ActorId[];
@@ -78,6 +78,11 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
     return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'there is always one');
   }
 
+  /** What was in force as of an index, and all that came after it. */
+  since(index: LogIndex): Indexed[] {
+    return this.history.slice(this.history.indexOf(this.asOf(index)));
+  }
+
   append(next: Indexed): void {
     assert(next.index > this.latest.index, 'what the log puts in force comes in index order');
     this.history.push(next);
@@ -89,8 +94,7 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
 
   /** The log begins after `index` from now on. */
   cutThrough(index: LogIndex): void {
-    const inForce = this.history.findLastIndex((each) => each.index <= index);
-    this.history = this.history.slice(Math.max(inForce, 0));
+    this.history = this.since(index);
   }
 
   /** The log is replaced by a snapshot, as of which this one is in force. */

@@ -79,10 +79,10 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
 }
 
 /**
- * Whether this server, which has refused a candidate for its older log, is a learner that has to campaign itself. The
- * candidate's log has made it a voter in an entry that it never got, and the other voters may all have less than that
- * candidate: then no other server can win. It needs a majority of its own configuration, leads until its first entry is
- * committed, and hands over, as a leader does that was removed (section 4.2.2).
+ * Whether this server, which is no voter and has refused a candidate for its older log, campaigns itself. The candidate
+ * counts it as a voter, and the other voters may all have less than that candidate: then no other server can win. This
+ * server can't know that, so it may cost one election more than needed. It needs a majority of its own configuration,
+ * leads until its first entry is committed, and hands over, as a leader does that was removed (section 4.2.2).
  */
 function blocksElection(server: ServerState): boolean {
   if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;

@@ -194,19 +194,24 @@ export class ServerState {
    * forgotten everything.
    */
   get mayCampaign(): boolean {
-    return this.mayLeadAs(isVoter);
-  }
-
-  /** The same of any member, also a learner: see `blocksElection`. */
-  get mayCampaignIfNeeded(): boolean {
-    return this.mayLeadAs(isMember);
-  }
-
-  private mayLeadAs(isOne: typeof isVoter): boolean {
-    if (this.hasStaleIdentity || this.isBehindDeletedLog(this.log)) return false;
+    if (this.hasForgotten) return false;
     return (
-      isOne(this.configuration, this.self) || isOne(this.configurations.asOf(this.commitIndex).configuration, this.self)
+      isVoter(this.configuration, this.self) ||
+      isVoter(this.configurations.asOf(this.commitIndex).configuration, this.self)
     );
+  }
+
+  /**
+   * Any member of a configuration that a candidate may still count by: see `blocksElection`. A restart can take the
+   * commit index back by several configurations.
+   */
+  get mayCampaignIfNeeded(): boolean {
+    if (this.hasForgotten) return false;
+    return this.configurations.since(this.commitIndex).some(({ configuration }) => isMember(configuration, this.self));
+  }
+
+  private get hasForgotten(): boolean {
+    return this.hasStaleIdentity || this.isBehindDeletedLog(this.log);
   }
 
   /**

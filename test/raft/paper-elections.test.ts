@@ -253,7 +253,7 @@ test('§9.6 a pre-candidate of an older term learns the newer one from a refusal
   assert.equal(cluster.node(1).core.term, 8);
 });
 
-test('§4.2.2 a learner neither campaigns nor is asked for its vote, and its vote does not count', () => {
+test('§4.2.2 a learner has no election timeout and is not asked for its vote, and its vote does not count', () => {
   const cluster = new Cluster([1, 2], { learners: [3] });
   assert.equal(cluster.node(3).core.nextDeadlineMs, Number.POSITIVE_INFINITY);
   cluster.campaign(1);

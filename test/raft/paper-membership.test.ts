@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
+import { actorId, logIndex } from '../../src/base/index.js';
 import { Cluster } from './cluster.js';
 
 const beat = (cluster: Cluster, ...actors: number[]): void => {
@@ -203,4 +203,31 @@ test('a learner campaigns where the only candidate counts it as a voter, and has
   const [leader = 0, ...others] = cluster.leaders;
   assert.deepEqual([[2, 3].includes(leader), others], [true, []]);
   assert.deepEqual(cluster.node(leader).core.configuration.voters, [1, 2, 3, 4]);
+});
+
+test('a server that came and went behind its commit index campaigns where the others need its vote', () => {
+  const cluster = new Cluster([1, 2, 3], { spares: [4] });
+  cluster.elect(1);
+  cluster.change(1, ['learner', 4]);
+  cluster.settle();
+  cluster.change(1, ['removed', 4]);
+  while (cluster.node(1).core.configuration.outgoing.length > 0) {
+    cluster.deliver(1);
+    for (const actor of [1, 2, 3, 4]) if (cluster.node(actor).writeUnderWay) cluster.persist(actor);
+    for (const actor of [2, 3, 4]) cluster.deliver(actor);
+  }
+  // The end of the joint configuration reaches only the server that it removes, and the leader is lost for good.
+  cluster.cut(1, 2);
+  cluster.cut(1, 3);
+  cluster.settle();
+  cluster.crash(1);
+  const { disk } = cluster.node(4);
+  cluster.crashed(4);
+  disk.commitIndex = logIndex(1);
+  cluster.restart(4);
+  cluster.heal();
+  assert.equal(cluster.logOf(4), `${cluster.logOf(2)} 1:1,2,3`);
+  for (let beats = 0; beats < 60; beats++) beat(cluster);
+  const [leader = 0, ...others] = cluster.leaders;
+  assert.deepEqual([[2, 3].includes(leader), others], [true, []]);
 });
