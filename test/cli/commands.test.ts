@@ -6,7 +6,8 @@ import { after, before, beforeEach, test } from 'node:test';
 import { messageOf } from '../../src/base/index.js';
 import { checkPackedBody, packBody } from '../../src/wire/index.js';
 import { COMMAND, runCli, runCliWith, startCli } from '../support/cli.js';
-import { FakeLog, FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fake-log.js';
+import { FakeNode } from '../support/fake-node.js';
 
 const log = new FakeLog();
 let node: FakeNode;

@@ -19,7 +19,8 @@ import { after, before, beforeEach, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { type EventJson, eventsOf, packBody } from '../../src/wire/index.js';
 import { runCli } from '../support/cli.js';
-import { FakeLog, FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fake-log.js';
+import { FakeNode } from '../support/fake-node.js';
 
 const log = new FakeLog();
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-export-'));

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import type { NewEvent } from '../../src/event/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { runCli } from '../support/cli.js';
-import { FakeLog, FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fake-log.js';
+import { FakeNode } from '../support/fake-node.js';
 
 test('consume and export print what all parts of a filter select', async (context) => {
   const placed = (total: number): NewEvent => ({

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { afterEach } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { type ClientOptions, type ErrorCode, FlotillaClient } from '../../src/client/index.js';
-import { FakeLog, FakeNode } from './fake-node.js';
+import { FakeLog } from './fake-log.js';
+import { FakeNode } from './fake-node.js';
 
 const cleanups: (() => Promise<void>)[] = [];
 

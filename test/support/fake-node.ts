@@ -1,14 +1,6 @@
 import { EventEmitter } from 'node:events';
-import { crc32 } from 'node:zlib';
-import { actorId, counter, FlotillaError } from '../../src/base/index.js';
-import {
-  BATCH_HEADER_BYTES,
-  formatEventId,
-  parseEventId,
-  readBatch,
-  type StoredBatch,
-  writeBatchHeader,
-} from '../../src/event/index.js';
+import { FlotillaError } from '../../src/base/index.js';
+import { parseEventId, type StoredBatch } from '../../src/event/index.js';
 import type { CallContext, DuplexStream, ServerStream } from '../../src/rpc/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import {
@@ -21,96 +13,8 @@ import {
   proto,
   selectEvents,
 } from '../../src/wire/index.js';
+import type { FakeLog } from './fake-log.js';
 import { freePort } from './free-ports.js';
-
-/** The log that the fake nodes of one cluster share: what is appended is committed at once. */
-export class FakeLog {
-  readonly batches: StoredBatch[] = [];
-  incarnation = 'f'.repeat(32);
-  private readonly listeners = new Set<() => void>();
-  /** The receipts of each producer, by sequence. */
-  private readonly producers = new Map<number, proto.Receipt[]>();
-
-  get lastId(): string {
-    const last = this.batches.at(-1)?.header;
-    return last === undefined
-      ? ''
-      : formatEventId({ counter: counter(last.baseCounter + last.count - 1), actor: last.actor });
-  }
-
-  get nextCounter(): number {
-    const last = this.batches.at(-1)?.header;
-    return last === undefined ? 1 : last.baseCounter + last.count;
-  }
-
-  /** As a stream does it: once, and only as the next batch of its producer. */
-  appendStamped(packed: PackedBody, actor: number, stamp: proto.ProducerStamp): proto.Receipt {
-    const { producerId, sequence } = stamp;
-    const known = this.producers.get(producerId) ?? [];
-    if (sequence > known.length + 1)
-      throw new FlotillaError(
-        known.length === 0 ? 'PRODUCER_EXPIRED' : 'SEQUENCE_GAP',
-        `batch ${sequence} is out of turn`,
-      );
-    const receipt = known[sequence - 1] ?? this.append(packed, actor);
-    known[sequence - 1] = receipt;
-    this.producers.set(producerId, known);
-    return receipt;
-  }
-
-  /** Forgets all producers. */
-  forget(): void {
-    this.producers.clear();
-  }
-
-  append(packed: PackedBody, actor: number): proto.Receipt {
-    const baseCounter = counter(this.nextCounter);
-    const header = {
-      flags: 0,
-      actor: actorId(actor),
-      count: packed.count,
-      baseCounter,
-      timestampMs: 1_700_000_000_000 + baseCounter,
-      producer: 0,
-      epoch: 0,
-      sequence: 0,
-      bodyLength: packed.body.byteLength,
-      bodyChecksum: crc32(packed.body),
-    };
-    const bytes = Buffer.alloc(BATCH_HEADER_BYTES + packed.body.byteLength);
-    writeBatchHeader(bytes, 0, header);
-    bytes.set(packed.body, BATCH_HEADER_BYTES);
-    const batch = readBatch(bytes, 0);
-    if (batch === undefined) throw new Error('the fake wrote no batch');
-    this.batches.push(batch);
-    for (const listener of [...this.listeners]) listener();
-    return {
-      firstId: formatEventId({ counter: baseCounter, actor: header.actor }),
-      lastId: this.lastId,
-      count: packed.count,
-      deadLetters: [],
-      term: 1,
-      logIndex: this.batches.length,
-      incarnation: this.incarnation,
-    };
-  }
-
-  /** All events' data as text, in order. */
-  texts(): string[] {
-    return this.batches.flatMap((batch) => eventsOf(batch).map((event) => Buffer.from(event.data).toString()));
-  }
-
-  changed(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const done = (): void => {
-        this.listeners.delete(done);
-        resolve();
-      };
-      this.listeners.add(done);
-      signal.addEventListener('abort', done, { once: true });
-    });
-  }
-}
 
 /**
  * What a node does with a batch: append and acknowledge it; answer with a
@@ -146,6 +50,7 @@ export class FakeNode {
   confirmed = true;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
+  onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
   onTransfer: (actor: number) => Promise<proto.TransferLeadershipResponse> = () =>
@@ -183,7 +88,10 @@ export class FakeNode {
       transferLeadership: (request) => this.onTransfer(request.actorId),
       drainMember: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no drain')),
       balanceStreams: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no other members')),
-      listMembers: async () => ({ members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })) }),
+      listMembers: async () => {
+        this.onListMembers();
+        return { members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })) };
+      },
       getStatus: () =>
         Promise.resolve({
           clusterId: this.clusterId,

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { getHeapCodeStatistics } from 'node:v8';
 import { FlotillaClient } from '../../src/client/index.js';
 import { collect } from './collect.js';
-import { FakeLog, FakeNode } from './fake-node.js';
+import { FakeLog } from './fake-log.js';
+import { FakeNode } from './fake-node.js';
 import { held, untilReleased } from './held.js';
 import { LinkProxy } from './link-proxy.js';
 

@@ -5,7 +5,7 @@ import { type AttemptOptions, Attempts, type ClientContext, KEEPALIVE } from './
 import { type CallOptions, linkSignals, signalOf } from './signals.js';
 
 export interface AskOptions extends AttemptOptions {
-  /** How long one attempt may take; default: a read until its answer is overdue, a change as long as there is time. */
+  /** How long one attempt at a change may take; default: as long as the call has time. */
   readonly attemptMs?: number;
   /** Whether it goes on after a failure that the table of errors calls final. */
   readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
@@ -24,7 +24,7 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
   request: RequestOf<Service, Name>,
   options: AskOptions = {},
 ): Promise<ResponseOf<Service, Name>> {
-  const { isRead = false, attemptMs, goesOn } = options;
+  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, goesOn } = options;
   const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
     const attempts = new Attempts(context, { isRead, signal });
@@ -32,8 +32,7 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
     for (;;) {
       try {
         if (!isRead) await requireAnswer(context, attempts, signal);
-        const longestMs = attemptMs ?? (isRead ? attempts.overdueMs() : Number.POSITIVE_INFINITY);
-        const timeoutMs = Math.min(attempts.leftMs, longestMs);
+        const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), attemptMs);
         const call = { timeoutMs, signal };
         const response = await askOnce(context, attempts.address, service, name, request, call);
         attempts.contact();

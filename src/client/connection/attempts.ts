@@ -102,8 +102,18 @@ export class Attempts {
     return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
   }
 
+  /**
+   * How long the node may take for a change: what is left of the call's time, or so many `times` the usual time of an
+   * answer. The last attempt gets that usual time, too. If it were cut short, a refusal would end as an unknown
+   * outcome.
+   */
+  changeMs(times = Number.POSITIVE_INFINITY): number {
+    const usualMs = this.answerTimeout.ms;
+    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.patienceMs)));
+  }
+
   /** What is left of the call's time. */
-  get leftMs(): number {
+  private get leftMs(): number {
     if (this.isEndless) return Number.POSITIVE_INFINITY;
     return Math.max(1, (this.runsOutSinceMs ?? this.lastProgressMs) + this.patienceMs - performance.now());
   }

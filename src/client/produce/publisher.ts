@@ -51,7 +51,7 @@ export class Publisher {
     for (;;) {
       try {
         // To give up early helps only where the next call can go to another node.
-        const timeoutMs = this.context.hosts.all.length > 1 ? attempts.overdueMs(PATIENCE) : this.context.timeoutMs;
+        const timeoutMs = this.context.hosts.all.length > 1 ? attempts.changeMs(PATIENCE) : this.context.timeoutMs;
         const call = { timeoutMs, signal };
         const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
         attempts.contact();

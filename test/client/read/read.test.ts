@@ -12,7 +12,8 @@ import {
 } from '../../../src/client/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { packBody } from '../../../src/wire/index.js';
-import { FakeLog, FakeNode } from '../../support/fake-node.js';
+import { FakeLog } from '../../support/fake-log.js';
+import { FakeNode } from '../../support/fake-node.js';
 
 const cleanups: (() => Promise<void>)[] = [];
 
