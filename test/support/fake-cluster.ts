@@ -12,8 +12,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-export async function cluster(size: number): Promise<{ log: FakeLog; nodes: FakeNode[] }> {
-  const log = new FakeLog();
+export async function cluster(size: number, log = new FakeLog()): Promise<{ log: FakeLog; nodes: FakeNode[] }> {
   const nodes: FakeNode[] = [];
   for (let actor = 1; actor <= size; actor++) {
     const node = await new FakeNode(actor, log).start();

@@ -1,41 +1,12 @@
 import assert from 'node:assert/strict';
-import { afterEach, test } from 'node:test';
+import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { FlotillaError } from '../../../src/base/index.js';
-import {
-  type ClientOptions,
-  type ErrorCode,
-  type Event,
-  FlotillaClient,
-  type ReadOptions,
-  type ReadStarted,
-} from '../../../src/client/index.js';
+import type { Event, ReadOptions, ReadStarted } from '../../../src/client/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { packBody } from '../../../src/wire/index.js';
+import { clientOf, cluster, code } from '../../support/fake-cluster.js';
 import { FakeLog } from '../../support/fake-log.js';
-import { FakeNode } from '../../support/fake-node.js';
-
-const cleanups: (() => Promise<void>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function cluster(size: number, log: FakeLog): Promise<FakeNode[]> {
-  const nodes: FakeNode[] = [];
-  for (let actor = 1; actor <= size; actor++) {
-    const node = await new FakeNode(actor, log).start();
-    cleanups.push(() => node.kill());
-    nodes.push(node);
-  }
-  return nodes;
-}
-
-function clientOf(nodes: readonly FakeNode[], options: ClientOptions = {}): FlotillaClient {
-  const client = new FlotillaClient({ hosts: nodes.map((node) => node.address), timeoutMs: 8000, ...options });
-  cleanups.push(() => client.close());
-  return client;
-}
 
 /** Batches of `sizes` events with the data 1, 2, 3 …, alternately in /even and /odd. */
 function filledLog(...sizes: number[]): FakeLog {
@@ -60,11 +31,10 @@ async function counters(events: AsyncIterable<Event>): Promise<number[]> {
 }
 
 const upTo = (count: number, from = 1): number[] => Array.from({ length: count }, (_, position) => from + position);
-const code = (expected: ErrorCode) => (error: unknown) => error instanceof FlotillaError && error.code === expected;
 
 test('read gives every event in order, and ends where the stream ended when it began', async () => {
   const log = filledLog(3, 1, 5);
-  const nodes = await cluster(1, log);
+  const { nodes } = await cluster(1, log);
   const started: ReadStarted[] = [];
   const events: Event[] = [];
   for await (const event of clientOf(nodes).read({ onStarted: (info) => started.push(info) })) events.push(event);
@@ -81,7 +51,7 @@ test('read gives every event in order, and ends where the stream ended when it b
 
 test('an event has all its parts', async () => {
   const log = new FakeLog();
-  const [node] = await cluster(1, log);
+  const [node] = (await cluster(1, log)).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node]);
   const input = {
@@ -112,7 +82,7 @@ test('an event has all its parts', async () => {
 });
 
 test('glob, startAfter and limit go to the node, and hold', async () => {
-  const nodes = await cluster(1, filledLog(4, 4, 4));
+  const { nodes } = await cluster(1, filledLog(4, 4, 4));
   const client = clientOf(nodes);
   assert.deepEqual(await counters(client.read({ glob: '/even' })), [2, 4, 6, 8, 10, 12]);
   assert.deepEqual(await counters(client.read({ startAfter: '6.1' })), upTo(6, 7));
@@ -123,7 +93,7 @@ test('glob, startAfter and limit go to the node, and hold', async () => {
 
 test('a read whose node dies goes on with the others: none skipped, none twice, the same end', async () => {
   const log = filledLog(...Array.from({ length: 40 }, () => 5));
-  const nodes = await cluster(3, log);
+  const { nodes } = await cluster(3, log);
   for (const node of nodes) node.batchesPerMessage = 3;
   for (const node of nodes.slice(0, 2)) node.breakReadAfterMessages = 4;
   const [first, second, third] = nodes;
@@ -138,7 +108,7 @@ test('a read whose node dies goes on with the others: none skipped, none twice, 
 });
 
 test('a limit counts over all connections', async () => {
-  const nodes = await cluster(2, filledLog(...Array.from({ length: 10 }, () => 5)));
+  const { nodes } = await cluster(2, filledLog(...Array.from({ length: 10 }, () => 5)));
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
   first.batchesPerMessage = 1;
@@ -152,7 +122,7 @@ test('a limit counts over all connections', async () => {
 
 test('a tail tells when it has caught up, goes on with new events, and survives the loss of its node', async () => {
   const log = filledLog(3);
-  const nodes = await cluster(2, log);
+  const { nodes } = await cluster(2, log);
   const [first] = nodes;
   assert.ok(first !== undefined);
   const tail = clientOf(nodes).tail();
@@ -170,7 +140,7 @@ test('a tail tells when it has caught up, goes on with new events, and survives 
 });
 
 test('return breaks off a tail that waits, and close ends it with CANCELLED', async () => {
-  const nodes = await cluster(1, filledLog(1));
+  const { nodes } = await cluster(1, filledLog(1));
   const client = clientOf(nodes);
   const left = client.tail();
   assert.equal((await left.next()).value?.counter, 1);
@@ -187,7 +157,7 @@ test('a consumer that stops pulling stops the node', async () => {
   const log = new FakeLog();
   const data = new Uint8Array(250 * 1024);
   for (let batch = 0; batch < 200; batch++) log.append(packBody([{ namespace: '/a', data }]), 1);
-  const [node] = await cluster(1, log);
+  const [node] = (await cluster(1, log)).nodes;
   assert.ok(node !== undefined);
   node.batchesPerMessage = 1;
   const events = clientOf([node]).read();
@@ -203,7 +173,7 @@ test('a consumer that stops pulling stops the node', async () => {
 
 test('final failures are thrown with their code; a batch that arrives damaged is one', async () => {
   const log = filledLog(2);
-  const [node] = await cluster(1, log);
+  const [node] = (await cluster(1, log)).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node], { timeoutMs: 400 });
   await assert.rejects(client.read({ glob: '/foo**' }).next(), code('INVALID_ARGUMENT'));
@@ -222,7 +192,7 @@ test('final failures are thrown with their code; a batch that arrives damaged is
 });
 
 test('refusals that pass are waited out; those that last are told', async () => {
-  const [node] = await cluster(1, filledLog(2));
+  const [node] = (await cluster(1, filledLog(2))).nodes;
   assert.ok(node !== undefined);
   node.onRead = (_request, position) => {
     if (position < 2) throw new FlotillaError('NO_LEADER', 'no majority');
@@ -240,8 +210,8 @@ test('a node that is behind the end of the read does not end it', async () => {
   const log = filledLog(5, 5, 5, 5);
   const behind = new FakeLog();
   behind.batches.push(...log.batches.slice(0, 2));
-  const [first] = await cluster(1, log);
-  const [second] = await cluster(1, behind);
+  const [first] = (await cluster(1, log)).nodes;
+  const [second] = (await cluster(1, behind)).nodes;
   assert.ok(first !== undefined && second !== undefined);
   first.batchesPerMessage = 1;
   first.breakReadAfterMessages = 1;
@@ -252,7 +222,7 @@ test('a node that is behind the end of the read does not end it', async () => {
 });
 
 test('backwards, bounds, times and the last so many go to the node', async () => {
-  const [node] = await cluster(1, filledLog(4, 4, 4));
+  const [node] = (await cluster(1, filledLog(4, 4, 4))).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node]);
   assert.deepEqual(await counters(client.read({ backwards: true })), upTo(12).reverse());
@@ -267,7 +237,7 @@ test('backwards, bounds, times and the last so many go to the node', async () =>
 });
 
 test('what is no time, no count or no id is refused by the name of the option, before anything is sent', async () => {
-  const [node] = await cluster(1, filledLog(1));
+  const [node] = (await cluster(1, filledLog(1))).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node]);
   const wrong: readonly (readonly [Parameters<typeof client.read>[0], RegExp])[] = [
@@ -293,7 +263,7 @@ test('what is no time, no count or no id is refused by the name of the option, b
 
 test('a backwards read goes on at another node when its own dies: none skipped, none twice, none newer', async () => {
   const log = filledLog(...Array.from({ length: 40 }, () => 5));
-  const nodes = await cluster(3, log);
+  const { nodes } = await cluster(3, log);
   for (const node of nodes) node.batchesPerMessage = 3;
   for (const node of nodes.slice(0, 2)) node.breakReadAfterMessages = 4;
   const second = nodes[1];
@@ -310,7 +280,7 @@ test('a backwards read that is cut off, over what is removed meanwhile, ends wit
     options: ReadOptions,
   ): Promise<{ given: number[]; stood: number; asked: number }> => {
     const log = filledLog(...Array.from({ length: 10 }, () => 4));
-    const nodes = await cluster(2, log);
+    const { nodes } = await cluster(2, log);
     const [first, second] = nodes;
     assert.ok(first !== undefined && second !== undefined);
     Object.assign(first, { batchesPerMessage: 1, breakReadAfterMessages: 6 });
@@ -339,7 +309,7 @@ test('a backwards read that is cut off, over what is removed meanwhile, ends wit
 
 test('what is counted from the end is counted from the end that was told of, also at the next node', async () => {
   const log = filledLog(5, 5);
-  const nodes = await cluster(2, log);
+  const { nodes } = await cluster(2, log);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
   first.breakReadAfterMessages = 0;
@@ -351,7 +321,7 @@ test('what is counted from the end is counted from the end that was told of, als
 
 test('a tail from now on that is cut off before its first event begins where it began', async () => {
   const log = filledLog(3);
-  const nodes = await cluster(2, log);
+  const { nodes } = await cluster(2, log);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
   first.breakReadAfterMessages = 0;
@@ -364,7 +334,7 @@ test('a tail from now on that is cut off before its first event begins where it 
 });
 
 test('get gives one event, asks on where a node fails, and says NOT_FOUND where there is none', async () => {
-  const nodes = await cluster(2, filledLog(3));
+  const { nodes } = await cluster(2, filledLog(3));
   const [first] = nodes;
   assert.ok(first !== undefined);
   const client = clientOf(nodes);
@@ -377,7 +347,7 @@ test('get gives one event, asks on where a node fails, and says NOT_FOUND where 
 });
 
 test('what a callback throws comes out of the read as it is', async () => {
-  const nodes = await cluster(1, filledLog(3));
+  const { nodes } = await cluster(1, filledLog(3));
   const client = clientOf(nodes);
   const mine = new Error('mine');
   const fail = (): never => {
@@ -395,7 +365,7 @@ test('what a callback throws comes out of the read as it is', async () => {
 });
 
 test('status says CANCELLED once the client is closed', async () => {
-  const client = clientOf(await cluster(1, filledLog(1)));
+  const client = clientOf((await cluster(1, filledLog(1))).nodes);
   await client.close();
   await assert.rejects(client.status(), code('CANCELLED'));
 });
