@@ -1,7 +1,9 @@
 // Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
 // Three nodes on loopback. So many streams take events at the same time, each by a client of its own, in turn with
-// one stream that takes the same load: see LOADS. Prints one JSON object for each pair: events a second of all streams
-// together, the ratio to the one stream, and the nodes' processor time. BENCH_LOADS is a pattern that chooses loads.
+// one stream that takes the same load: see LOADS. That stream has a cluster of its own, because it is slower beside
+// many others, which would flatter them. Prints one JSON object for each pair: events a second of all streams together,
+// the ratio to the one stream, and the nodes' processor time. BENCH_LOADS is a pattern that chooses loads.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
@@ -11,6 +13,8 @@ const SECONDS = Number(process.env.BENCH_SECONDS ?? 5);
 const PAIRS = Number(process.env.BENCH_PAIRS ?? 3);
 const EVENT = { namespace: '/s/a', data: Buffer.alloc(128, 65) };
 const WARMING_PAIRS = 2;
+const RESTING_SHARE = 0.15;
+const LOOK_MS = 500;
 const CHOSEN = new RegExp(process.env.BENCH_LOADS ?? '');
 const BATCH = Array.from({ length: 480 }, () => EVENT);
 
@@ -26,6 +30,15 @@ const LOADS = {
   '2,000 single events, scattered': { events: [EVENT], inFlight: 2000, stays: false },
 };
 
+/** What a cluster does after its load, such as sealing segments, would slow the other one. */
+async function untilAtRest(children) {
+  for (;;) {
+    const beforeUs = processorTimeUs(children);
+    await sleep(LOOK_MS);
+    if (processorTimeUs(children) - beforeUs < RESTING_SHARE * LOOK_MS * 1000) return;
+  }
+}
+
 async function measure({ children }, clients, { events, inFlight, stays }) {
   const [startMs, startUs] = [performance.now(), processorTimeUs(children)];
   let count = 0;
@@ -37,32 +50,33 @@ async function measure({ children }, clients, { events, inFlight, stays }) {
     }
   };
   await Promise.all(Array.from({ length: inFlight }, work));
-  return {
-    perSecond: Math.round((1000 * count) / (performance.now() - startMs)),
-    nodeUsPerEvent: Number(((processorTimeUs(children) - startUs) / count).toFixed(1)),
-  };
+  const perSecond = Math.round((1000 * count) / (performance.now() - startMs));
+  await untilAtRest(children);
+  return { perSecond, nodeUsPerEvent: Number(((processorTimeUs(children) - startUs) / count).toFixed(1)) };
 }
 
 const cluster = await startCluster();
-const alone = new FlotillaClient({ hosts: cluster.hosts });
+const baseline = await startCluster({ portBase: 7300 });
+const admin = new FlotillaClient({ hosts: cluster.hosts });
+const alone = new FlotillaClient({ hosts: baseline.hosts });
 const clients = [];
 try {
   for (const streams of COUNTS) {
     while (clients.length < streams) {
       const names = Array.from({ length: Math.min(20, streams - clients.length) }, (_, n) => `s${clients.length + n}`);
-      await Promise.all(names.map((name) => alone.createStream(name)));
+      await Promise.all(names.map((name) => admin.createStream(name)));
       clients.push(...names.map((stream) => new FlotillaClient({ hosts: cluster.hosts, stream })));
       // They connect a few at a time, as the programs of a real installation would.
       await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }
     for (const [name, load] of Object.entries(LOADS).filter(([each]) => CHOSEN.test(each)))
       for (let pair = 1 - WARMING_PAIRS; pair <= PAIRS; pair++) {
-        const [one, many] = [await measure(cluster, [alone], load), await measure(cluster, clients, load)];
+        const [one, many] = [await measure(baseline, [alone], load), await measure(cluster, clients, load)];
         if (pair > 0)
           print({ load: name, streams, ratio: Number((many.perSecond / one.perSecond).toFixed(2)), one, many });
       }
   }
 } finally {
-  await Promise.all([alone, ...clients].map((client) => client.close()));
-  await cluster.stop();
+  await Promise.all([admin, alone, ...clients].map((client) => client.close()));
+  await Promise.all([cluster.stop(), baseline.stop()]);
 }
