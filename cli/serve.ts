@@ -74,13 +74,15 @@ async function serve(flags: Flags): Promise<number> {
     modeOf: (path) => statSync(path).mode,
   });
   if ('config' in resolution) {
+    let node: RunningNode | undefined;
     keepYoungGenerationSmall();
-    keepHeapBounded();
+    keepHeapBounded(() => node?.streams?.count ?? 0);
     optimiseEarly();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../src/node/index.js');
-      return startNode(...parts);
+      node = await startNode(...parts);
+      return node;
     });
   }
   for (const problem of resolution.problems) tellError(problem);

@@ -59,6 +59,10 @@ export class StreamHost {
     return this.streams.get(group);
   }
 
+  get count(): number {
+    return this.streams.size;
+  }
+
   get all(): Iterable<Stream> {
     return this.streams.values();
   }

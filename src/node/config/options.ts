@@ -149,7 +149,7 @@ export const SERVER_OPTIONS = {
   'segment-bytes': {
     argument: 'SIZE',
     group: 'Storage',
-    summary: 'size of one segment of the log',
+    summary: 'size at which a segment of the log is sealed, at the latest',
     defaultInWords: '64MiB, at most 1/8 of the cache',
   },
   'min-free-space': {

@@ -32,6 +32,7 @@ import {
   SegmentDamage,
   type SegmentHeader,
   segmentName,
+  staggeredSegmentBytes,
 } from '../segment/index.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
@@ -184,7 +185,7 @@ export class SegmentedLog {
   /** Seals a full segment and begins the next one. Not in the path of a write: its callers have been answered. */
   async rollIfFull(): Promise<void> {
     const { bytes } = this.segments.youngest;
-    const { segmentBytes } = this.settings;
+    const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
     if (bytes >= segmentBytes / 2 && this.prepared === undefined) this.prepare();
     if (bytes < segmentBytes) return;
     const prepared = await present(this.prepared, 'the next segment is prepared when this one is half full');

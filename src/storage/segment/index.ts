@@ -9,4 +9,5 @@ export {
   UNOBSERVED,
 } from './segment-database.js';
 export * from './segment-files.js';
+export { staggeredSegmentBytes } from './segment-size.js';
 export type { WriteBuffers } from './write-buffers.js';

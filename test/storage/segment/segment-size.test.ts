@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { groupId, seededRandom } from '../../../src/base/index.js';
+import { SimulatedDatabase } from '../../../src/sim/disk-database.js';
+import { SimulatedDirectory } from '../../../src/sim/disk-tree.js';
+import { RecordChain } from '../fixture.js';
+import { SimulatedNode } from '../log/simulated-node.js';
+
+const GROUPS = 64;
+const RECORD_BYTES = 2000;
+const ROUNDS = 32;
+
+/** A segment that was begun holds a record with the next write. */
+function segmentsWithRecords(entry: unknown): number {
+  if (entry instanceof SimulatedDatabase) return entry.isEmpty ? 0 : 1;
+  if (!(entry instanceof SimulatedDirectory)) return 0;
+  return [...entry.entries.values()].reduce((sum: number, each) => sum + segmentsWithRecords(each), 0);
+}
+
+test('groups that fill at the same pace seal their segments at different times, and none too late', async () => {
+  const node = new SimulatedNode(seededRandom(1));
+  const chains = Array.from({ length: GROUPS }, () => new RecordChain());
+  await node.until(node.start(ROUNDS * RECORD_BYTES));
+  for (const group of chains.keys()) await node.until(node.create(groupId(group)));
+  let segments = GROUPS;
+  for (let round = 0; round <= ROUNDS; round++) {
+    for (const [group, chain] of chains.entries())
+      await node.until(node.write(group, [chain.add({ bytes: RECORD_BYTES })]));
+    const begun = segmentsWithRecords(node.disk.root) - segments;
+    assert.ok(begun <= GROUPS / 4, `${begun} segments began in round ${round}`);
+    segments += begun;
+  }
+  assert.equal(segments, 2 * GROUPS);
+});
