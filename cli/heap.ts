@@ -21,26 +21,13 @@ const HEAP_BYTES = 100 * 1024 * 1024;
  */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 
-/**
- * Both bounds rise by this for each stream: four times what a stream and its client keep alive. Otherwise a node with
- * hundreds of streams would always be beyond them, and collect its heap more often without freeing more.
- */
-const STREAM_BYTES = 200 * 1024;
-
 /** See {@link HEAP_BYTES}. */
-export function keepHeapBounded(countStreams: () => number): void {
+export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
-    return growthFlags({ totalBytes, usedBytes }, countStreams());
+    if (totalBytes > HEAP_BYTES) return '--optimize-for-size --heap-growing-percent=30';
+    return `--no-optimize-for-size --heap-growing-percent=${usedBytes < SMALL_HEAP_BYTES ? 300 : 100}`;
   });
-}
-
-/** V8's flags for how far this heap may grow, on a node with so many streams. */
-export function growthFlags(heap: { totalBytes: number; usedBytes: number }, streams: number): string {
-  const allowedBytes = streams * STREAM_BYTES;
-  if (heap.totalBytes > HEAP_BYTES + allowedBytes) return '--optimize-for-size --heap-growing-percent=30';
-  const isSmall = heap.usedBytes < SMALL_HEAP_BYTES + allowedBytes;
-  return `--no-optimize-for-size --heap-growing-percent=${isSmall ? 300 : 100}`;
 }
 
 /** After each collection V8 reads again how far the heap may grow: so that flag is chosen anew then. */

@@ -74,15 +74,13 @@ async function serve(flags: Flags): Promise<number> {
     modeOf: (path) => statSync(path).mode,
   });
   if ('config' in resolution) {
-    let node: RunningNode | undefined;
     keepYoungGenerationSmall();
-    keepHeapBounded(() => node?.streams?.count ?? 0);
+    keepHeapBounded();
     optimiseEarly();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../src/node/index.js');
-      node = await startNode(...parts);
-      return node;
+      return startNode(...parts);
     });
   }
   for (const problem of resolution.problems) tellError(problem);

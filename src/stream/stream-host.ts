@@ -59,10 +59,6 @@ export class StreamHost {
     return this.streams.get(group);
   }
 
-  get count(): number {
-    return this.streams.size;
-  }
-
   get all(): Iterable<Stream> {
     return this.streams.values();
   }

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Bursts, growthFlags } from '../../cli/heap.js';
+import { Bursts } from '../../cli/heap.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/young-generation-fixture.ts', import.meta.url));
 
@@ -21,14 +21,6 @@ it("holds V8's young generation at two halves of 4 MiB, where it would become la
 it('leaves the size that the process was started with', async () => {
   const chosen = await largestMiB('bounded', '--max-semi-space-size=8');
   assert.equal(chosen > 9 && chosen <= 17, true, `${chosen} MiB`);
-});
-
-it('lets the heap of many streams grow freely, and still bounds what callers add to it', () => {
-  const flagsAt = (heapMiB: number, streams: number): string =>
-    growthFlags({ totalBytes: heapMiB * 2 ** 20, usedBytes: heapMiB * 2 ** 20 }, streams);
-  assert.match(flagsAt(110, 1), /percent=30$/);
-  assert.match(flagsAt(110, 500), /percent=300$/);
-  assert.match(flagsAt(210, 500), /percent=30$/);
 });
 
 for (const halfMiB of [4, 16]) {
