@@ -9,7 +9,7 @@ import {
 } from './configuration.js';
 import { type EventRefusal, refusalOfEvents } from './disk-pressure.js';
 import type { PersistStep } from './durability.js';
-import { countOwnVote, startPreVote } from './election.js';
+import { hardStatePersisted, startPreVote } from './election.js';
 import { acknowledgeDurable, installSnapshot } from './follower.js';
 import {
   type AppendPlan,
@@ -146,7 +146,7 @@ export class RaftCore {
     if (this.isQuiesced) return Number.POSITIVE_INFINITY;
     if (role.name === 'leader')
       return Math.min(role.heartbeatDueMs, role.transfer?.untilMs ?? Number.POSITIVE_INFINITY);
-    return this.server.mayCampaign ? this.server.electionDeadlineMs : Number.POSITIVE_INFINITY;
+    return this.server.mayCampaign ? this.server.campaignDueMs : Number.POSITIVE_INFINITY;
   }
 
   /** Nothing happens in the group: this server sends no heartbeats, and awaits none. */
@@ -161,8 +161,8 @@ export class RaftCore {
 
   /** The next {@link tick} begins a campaign that may be won. */
   isCampaignDue(nowMs: number): boolean {
-    const { role, electionDeadlineMs } = this.server;
-    return role.name !== 'leader' && !this.isQuiesced && nowMs >= electionDeadlineMs && this.mayWin;
+    const { role, campaignDueMs } = this.server;
+    return role.name !== 'leader' && !this.isQuiesced && nowMs >= campaignDueMs && this.mayWin;
   }
 
   /** This server stands for election and may win, or has won and not committed anything yet. */
@@ -178,7 +178,7 @@ export class RaftCore {
     const { role } = this.server;
     if (this.isQuiesced) return;
     if (role.name === 'leader') tickLeader(this.server, role);
-    else if (this.server.mayCampaign && nowMs >= this.server.electionDeadlineMs) startPreVote(this.server);
+    else if (this.server.mayCampaign && nowMs >= this.server.campaignDueMs) startPreVote(this.server);
   }
 
   /** Takes in a message of another member; {@link requirePlausible} has let it through before. */
@@ -265,7 +265,7 @@ export class RaftCore {
     // What was promised in a term that has passed since is kept back: its entries may have been cut off.
     const free = server.durability.release().filter(({ message }) => message.term >= server.term);
     server.output.messages.push(...free);
-    if (server.durability.hardStateIsDurable) countOwnVote(server);
+    if (step.hardState !== undefined && server.durability.hardStateIsDurable) hardStatePersisted(server);
     if (server.role.name === 'leader') advanceCommit(server, server.role);
     acknowledgeDurable(server);
   }

@@ -13,13 +13,13 @@ import type { ServerState } from './server-state.js';
 export function startPreVote(server: ServerState): void {
   server.output.campaigns++;
   const votes = new Map([[server.self, true]]);
-  server.role = { name: 'pre-candidate', votes };
+  server.role = { name: 'pre-candidate', votes, undecided: undecidedVotes(server) };
   retryLater(server);
   if (voteOutcome(server.configuration, votes) === 'won') startElection(server, false);
   else requestVotes(server, true, false);
 }
 
-/** Campaigns (section 3.4). The own vote counts once it is on disk: see {@link countOwnVote}. */
+/** Campaigns (section 3.4). The own vote counts once it is on disk: see {@link hardStatePersisted}. */
 export function startElection(server: ServerState, leadershipTransfer: boolean): void {
   if (leadershipTransfer) server.output.campaigns++;
   server.setHardState({ term: term(server.term + 1), vote: server.self });
@@ -28,11 +28,12 @@ export function startElection(server: ServerState, leadershipTransfer: boolean):
   requestVotes(server, false, leadershipTransfer);
 }
 
-export function countOwnVote(server: ServerState): void {
-  if (server.role.name !== 'candidate' || server.role.votes.has(server.self)) return;
+/** The latest term and vote are on disk. */
+export function hardStatePersisted(server: ServerState): void {
+  server.restartElectionTimer();
+  if (server.role.name !== 'candidate') return;
   assert(server.vote === server.self, 'a candidate votes for itself');
-  server.role.votes.set(server.self, true);
-  decideElection(server);
+  countVote(server, server.role.votes, server.self, true);
 }
 
 /**
@@ -86,7 +87,7 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
  */
 function blocksElection(server: ServerState): boolean {
   if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;
-  return !server.hearsLeader() && server.nowMs >= server.electionDeadlineMs;
+  return !server.hearsLeader() && server.nowMs >= server.campaignDueMs;
 }
 
 export function handleVoteResponse(server: ServerState, from: ActorId, response: VoteResponse): void {
@@ -97,17 +98,26 @@ export function handleVoteResponse(server: ServerState, from: ActorId, response:
     const outcome = voteOutcome(server.configuration, role.votes);
     if (outcome === 'won') startElection(server, false);
     else if (outcome === 'lost') backDown(server);
-  } else if (role.name === 'candidate' && !response.preVote && response.term === server.term) {
-    role.votes.set(from, response.granted);
-    decideElection(server);
+  } else if (!response.preVote && response.term === server.term) {
+    const votes = undecidedVotes(server);
+    if (votes !== undefined) countVote(server, votes, from, response.granted);
   }
 }
 
-function decideElection(server: ServerState): void {
-  assert(server.role.name === 'candidate', 'only a candidate is elected');
-  const outcome = voteOutcome(server.configuration, server.role.votes);
+/**
+ * The votes of this server's election in this term, while that is neither won nor lost. They still count when it asks
+ * about the next term already: a voter with a slow disk answers late, and would do so in each term.
+ */
+function undecidedVotes({ role }: ServerState): Map<ActorId, boolean> | undefined {
+  if (role.name === 'candidate') return role.votes;
+  return role.name === 'pre-candidate' ? role.undecided : undefined;
+}
+
+function countVote(server: ServerState, votes: Map<ActorId, boolean>, from: ActorId, granted: boolean): void {
+  votes.set(from, granted);
+  const outcome = voteOutcome(server.configuration, votes);
   if (outcome === 'won') becomeLeader(server);
-  else if (outcome === 'lost') backDown(server);
+  else if (outcome === 'lost' && server.role.name === 'candidate') backDown(server);
 }
 
 /** Waits for another's success; the deadline of the next attempt stays as it was drawn. */

@@ -28,6 +28,8 @@ export interface FollowerRole {
 export interface CandidateRole {
   readonly name: 'pre-candidate' | 'candidate';
   readonly votes: Map<ActorId, boolean>;
+  /** A pre-candidate's votes of the election that it began in this term, if any: the missing ones may still come. */
+  readonly undecided?: Map<ActorId, boolean> | undefined;
 }
 
 /**
@@ -142,6 +144,8 @@ export class ServerState {
   nowMs: number;
   /** When a server that hears of no leader campaigns. */
   electionDeadlineMs: number;
+  /** When that deadline was drawn. */
+  private deadlineDrawnMs: number;
   /** When the leader of this term was last heard. */
   leaderHeardMs = Number.NEGATIVE_INFINITY;
   /** Terms that this server has entered since it last led, or heard a leader. */
@@ -168,6 +172,7 @@ export class ServerState {
     this.acknowledgedIndex = options.commitIndex;
     this.role = { name: 'follower', leader: undefined, quiescence: 'awake' };
     this.electionDeadlineMs = options.nowMs;
+    this.deadlineDrawnMs = options.nowMs;
   }
 
   get term(): Term {
@@ -252,13 +257,30 @@ export class ServerState {
 
   /**
    * Draws the next election deadline: after `base` and, at random, up to `spread` more (section 3.4). A server under
-   * disk pressure lets the other servers stand first. Where one election after another fails, all wait longer: votes
-   * may take more time to reach the disks than a candidate waits, and then no election would ever be won.
+   * disk pressure lets the other servers stand first. Where one election after another fails, all wait longer: messages
+   * may take more time than a server waits, and then each candidate would depose the one before it.
    */
   resetElectionDeadline(baseMs: number, spreadMs: number): void {
     const pressureMs = this.diskPressure === 'ok' ? 0 : this.settings.electionTimeoutMs;
     const backOff = Math.min(BACK_OFF_MAX, 2 ** Math.max(0, this.leaderlessTerms - SPLIT_TERMS));
     this.electionDeadlineMs = this.nowMs + pressureMs + backOff * (baseMs + Math.floor(this.random() * spreadMs));
+    this.deadlineDrawnMs = this.nowMs;
+  }
+
+  /** The election deadline; none while term or vote wait for the disk, because no message leaves meanwhile. */
+  get campaignDueMs(): number {
+    return this.durability.hardStateIsDurable ? this.electionDeadlineMs : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Term and vote are durable, and the other servers hear of them now: the wait for an answer begins only here. A
+   * candidate also gives the disks of the voters as long as its own has taken.
+   */
+  restartElectionTimer(): void {
+    const waitedMs = this.nowMs - this.deadlineDrawnMs;
+    const forVotersMs = Math.min(waitedMs, BACK_OFF_MAX * this.settings.electionTimeoutMs);
+    this.electionDeadlineMs += waitedMs + (this.role.name === 'candidate' ? forVotersMs : 0);
+    this.deadlineDrawnMs = this.nowMs;
   }
 
   /** Steps down, or follows another leader. A new term has no vote yet. */

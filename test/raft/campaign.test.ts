@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { term } from '../../src/base/index.js';
 import { Cluster, SETTINGS } from './cluster.js';
 import type { Write } from './core-node.js';
 
@@ -46,26 +47,46 @@ test('a server that no quorum can hear does not count as campaigning, however of
   assert.deepEqual(campaignOf(cluster), { isDue: true, isUnderWay: true });
 });
 
-/** Runs the cluster for a minute, or until it has a leader, on disks that take so long for each write. */
-function electOnSlowDisks(cluster: Cluster, writeMs: number): void {
+/** Runs the cluster for so long, on disks that take `writeMs` of their actor for each write. */
+function runOnSlowDisks(cluster: Cluster, forMs: number, writeMs: (actor: number) => number): void {
   const begunMs = new Map<Write, number>();
-  while (cluster.leaders.length === 0 && cluster.nowMs < 60_000) {
+  for (const endMs = cluster.nowMs + forMs; cluster.nowMs < endMs; ) {
     cluster.tick(10);
     cluster.deliver();
     for (const { self, writeUnderWay: write } of cluster.nodes.values()) {
       if (write === undefined) continue;
       if (!begunMs.has(write)) begunMs.set(write, cluster.nowMs);
-      if (cluster.nowMs >= (begunMs.get(write) ?? 0) + writeMs) cluster.persist(self);
+      if (cluster.nowMs >= (begunMs.get(write) ?? 0) + writeMs(self)) cluster.persist(self);
     }
   }
 }
 
-for (const writeMs of [300, 600, 1200])
-  test(`a leader is elected where each write takes ${writeMs} ms, and is missed as soon as any other`, () => {
-    const cluster = new Cluster([1, 2, 3]);
-    electOnSlowDisks(cluster, writeMs);
-    assert.equal(cluster.leaders.length, 1);
-    cluster.settle();
-    for (const { core } of cluster.nodes.values())
-      assert.ok(core.nextDeadlineMs <= cluster.nowMs + 1.25 * SETTINGS.electionTimeoutMs);
-  });
+function termsOf(cluster: Cluster): number[] {
+  return [...cluster.nodes.values()].map(({ core }) => core.term);
+}
+
+for (const writeMs of [300, 600, 1200, 5000])
+  for (const [which, ofFirstMs] of [
+    ['each disk takes', writeMs],
+    ["the voters' disks take", 0],
+  ] as const)
+    test(`the first election succeeds where ${which} ${writeMs} ms for a write`, () => {
+      const cluster = new Cluster([1, 2, 3]);
+      const writeMsOf = (actor: number): number => (actor === 1 ? ofFirstMs : writeMs);
+      runOnSlowDisks(cluster, ofFirstMs + writeMs + 500, writeMsOf);
+      assert.deepEqual(cluster.leaders, [1]);
+      runOnSlowDisks(cluster, 20_000, writeMsOf);
+      assert.deepEqual(termsOf(cluster), [1, 1, 1]);
+      for (const { core } of cluster.nodes.values())
+        assert.ok(core.nextDeadlineMs <= cluster.nowMs + 1.25 * SETTINGS.electionTimeoutMs, 'it is missed as soon');
+    });
+
+test('a server that has led a term does not lead it again by copies of its votes', () => {
+  const cluster = new Cluster([1, 2, 3]);
+  cluster.elect(1);
+  cluster.cut(1);
+  while (cluster.node(1).core.role !== 'pre-candidate') cluster.tick(100, 1);
+  for (const from of [2, 3])
+    cluster.inject(from, 1, { type: 'vote-response', term: term(1), granted: true, preVote: false });
+  assert.deepEqual(cluster.leaders, []);
+});

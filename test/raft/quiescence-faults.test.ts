@@ -221,6 +221,7 @@ test('a server of a later term wakes all', () => {
   cluster.inject(3, 1, { type: 'heartbeat-result', term: term(5), round: 0, quiesced: false });
   assert.equal(cluster.node(1).core.role, 'follower');
   assert.equal(cluster.node(1).core.term, 5);
+  cluster.persist(1);
   assert.ok(cluster.node(1).core.nextDeadlineMs < Number.POSITIVE_INFINITY);
 });
 
