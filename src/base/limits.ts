@@ -312,9 +312,8 @@ export const LIMITS = {
   newGroupFreeBytes: 4 * MiB,
   /** The open segments of all groups hold as much in LevelDB's memory as so many full ones. */
   bufferedSegments: 8,
-  /** A node with more groups than this awake sends only so many heartbeats of each in an election time-out. */
+  /** A node with more groups than this awake sends their heartbeats only once per election time-out. */
   awakeGroups: 32,
-  leastHeartbeatsPerTimeout: 5,
   /** Calls of persist that may wait behind the one under way. */
   pendingPersists: 65536,
   /** What stands before a log's begin, as it is sent to a follower that lacks it … */
@@ -325,8 +324,8 @@ export const LIMITS = {
   copiedNamespaceBytes: 256 * KiB,
   /** Sealed segments whose LevelDB is held open for readers, over all groups of a node. */
   openSealedSegments: 2,
-  /** Groups of a node that campaign at a time: few, so that their votes are on slow disks before they give up. */
-  campaigns: 4,
+  /** Groups of a node that campaign at a time: enough to share their fsyncs, too few to delay each other. */
+  campaigns: 32,
   /** Groups that a node opens or makes at a time: the disk makes the directories of several durable in one go. */
   groupsOpenedAtOnce: 8,
   /** … but of larger write-ahead logs than this it opens one at a time: each is in memory until it is a table. */

@@ -47,6 +47,10 @@ export class Deadlines {
     this.lateMs = lateMs;
   }
 
+  get awakeGroups(): number {
+    return this.groupsDue;
+  }
+
   /**
    * Puts a time off to the next multiple of a period where many groups are awake. What they send is then due together,
    * and shares its frames.

@@ -158,7 +158,7 @@ export class GroupHost implements GroupsEvents {
     else transport.tellClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
   }
 
-  /** Whether a group that has quiesced relies on this node. The first one says so, most often. */
+  /** Whether a group relies on this node. The first one says so, most often. */
   private isWatched(peer: ActorId): boolean {
     for (const group of this.groups.values()) if (group.watchedPeers.includes(peer)) return true;
     return false;

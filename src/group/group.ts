@@ -2,7 +2,6 @@ import {
   type ActorId,
   type Counter,
   type GroupId,
-  LIMITS,
   type LogIndex,
   logIndex,
   type Term,
@@ -151,7 +150,7 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.core.isQuiesced;
   }
 
-  /** While the group is quiescent: the nodes that this one must hear, and be heard by. */
+  /** While heartbeats are sparse or none: the nodes that this one must hear, and be heard by. */
   get watchedPeers(): ActorId[] {
     return this.core.watchedPeers;
   }
@@ -347,15 +346,7 @@ export class Group<C extends Command, M extends StateMachine> {
     this.members.notice();
     this.replicator.planCommitNotices();
     for (const listener of this.listeners) listener.turned?.();
-    this.deadline.set(this.nextDeadlineMs);
-  }
-
-  /** Heartbeats of hundreds of groups would leave a node no time for the work that lets them quiesce. */
-  private get nextDeadlineMs(): number {
-    const { core, deadlines, settings } = this.parts;
-    const periodMs = settings.electionTimeoutMs / LIMITS.leastHeartbeatsPerTimeout;
-    if (core.role !== 'leader' || periodMs <= settings.heartbeatIntervalMs) return core.nextDeadlineMs;
-    return deadlines.gathered(core.nextDeadlineMs, periodMs);
+    this.deadline.set(this.core.nextDeadlineMs);
   }
 
   private carryOut(): void {

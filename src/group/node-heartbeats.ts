@@ -10,15 +10,15 @@ export interface NodeHeartbeatsOptions {
   readonly deadlines: Deadlines;
   /** A node that is not heard for so long has fallen silent. */
   readonly silenceMs: number;
-  /** The nodes with replicas of this node's quiesced groups: they must hear it. */
+  /** The nodes with replicas of this node's groups whose heartbeats are sparse or none: they must hear it. */
   readonly watched: () => Iterable<ActorId>;
   readonly heartbeat: (to: ActorId) => void;
   readonly onPresence: (peer: ActorId, state: 'present' | 'silent') => void;
 }
 
 /**
- * The heartbeat between nodes that stands for those of all quiesced groups. It goes only to nodes with replicas of such
- * a group: while groups are awake, their own messages say that a node is up. Only such a node can be known to
+ * The heartbeat between nodes that stands for those that groups leave out. It goes only to nodes with replicas of such
+ * a group: otherwise the groups' own messages say that a node is up. Only such a node can be known to
  * understand it. Whatever else comes from a node says as much as its heartbeat.
  */
 export class NodeHeartbeats {

@@ -10,7 +10,7 @@ import {
 import { type EventRefusal, refusalOfEvents } from './disk-pressure.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
-import { acknowledgeDurable, installSnapshot } from './follower.js';
+import { acknowledgeDurable, installSnapshot, isLeaderOverdue } from './follower.js';
 import {
   type AppendPlan,
   addRead,
@@ -154,7 +154,7 @@ export class RaftCore {
     return isQuiesced(this.server);
   }
 
-  /** The peers whose nodes this server's node must hear, and be heard by, while it is quiesced. */
+  /** The peers whose nodes this server's node must hear, and be heard by, between rare heartbeats. */
   get watchedPeers(): ActorId[] {
     return watchedPeers(this.server);
   }
@@ -235,9 +235,7 @@ export class RaftCore {
 
   /** The leader should have been heard by now. It may be gone, and with it what is sent there. */
   isLeaderOverdue(nowMs: number): boolean {
-    const { role, leaderHeardMs, settings } = this.server;
-    if (role.name !== 'follower' || role.leader === undefined || role.quiescence === 'quiesced') return false;
-    return nowMs - leaderHeardMs > Math.max(settings.electionTimeoutMs / 4, 2 * settings.heartbeatIntervalMs);
+    return isLeaderOverdue(this.server, nowMs);
   }
 
   /** Asks for an index that is safe to read at, for the output's `reads`. False where no leader is known. */

@@ -4,6 +4,7 @@ import type { Progress } from './progress.js';
 import { wakeLeader } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState } from './server-state.js';
+import { isAnswering } from './sparse-heartbeats.js';
 import { bestSuccessor, startTransfer } from './transfer.js';
 
 /*
@@ -64,11 +65,8 @@ export function yieldUnderPressure(server: ServerState, role: LeaderRole): boole
   const successor = bestSuccessor(
     server,
     role,
-    ({ diskPressure, confirmedRound, state, lastHeardMs }) =>
-      diskPressure === 'ok' &&
-      confirmedRound > 0 &&
-      state === 'replicate' &&
-      lastHeardMs > server.nowMs - server.settings.electionTimeoutMs,
+    ({ diskPressure, confirmedRound, state }, actor) =>
+      diskPressure === 'ok' && confirmedRound > 0 && state === 'replicate' && isAnswering(server, role, actor),
   );
   if (successor === undefined) return false;
   wakeLeader(server, role);

@@ -3,7 +3,7 @@ import type { IndexedConfiguration } from './configuration.js';
 import { reportedPressure, takenEntries } from './disk-pressure.js';
 import type { TermStart } from './log-shape.js';
 import type { Append, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
-import { agreesToQuiesce, isQuiesced } from './quiescence.js';
+import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.js';
 import type { ServerState } from './server-state.js';
 
 /** AppendEntries at the receiver (dissertation, figure 3.1). The message's term is this server's. */
@@ -102,6 +102,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
   // The message may have been late: a leader that has quiesced must hear that this server is awake again.
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
+  if (message.round > 0) notePace(server, message.sparse === true);
   // A late heartbeat may speak of the log that this server has deleted.
   const commitIndex = server.isBehindDeletedLog(server.log)
     ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
@@ -122,6 +123,13 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
       quiesced,
       ...reportedPressure(server),
     });
+}
+
+function notePace(server: ServerState, isSparse: boolean): void {
+  const { role } = server;
+  if (role.name !== 'follower' || (role.isSparse ?? false) === isSparse) return;
+  role.isSparse = isSparse;
+  server.awaitLeader();
 }
 
 /** Tells the leader what has become durable here since it was last told. */
@@ -154,6 +162,13 @@ export function followLeader(server: ServerState, leader: ActorId): void {
   server.leaderlessTerms = 0;
   server.becomeFollower(server.term, leader);
   server.leaderHeardMs = server.nowMs;
+}
+
+/** Whether the leader should have been heard by now. */
+export function isLeaderOverdue(server: ServerState, nowMs: number): boolean {
+  const { role, leaderHeardMs, settings } = server;
+  if (role.name !== 'follower' || role.leader === undefined || reliesOnNode(server)) return false;
+  return nowMs - leaderHeardMs > Math.max(settings.electionTimeoutMs / 4, 2 * settings.heartbeatIntervalMs);
 }
 
 function advanceCommit(server: ServerState, index: LogIndex): void {

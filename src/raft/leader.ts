@@ -23,6 +23,7 @@ import {
 } from './quiescence.js';
 import { committedIndex, isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
+import { isAnswering, isSparse } from './sparse-heartbeats.js';
 import { handOverWhenCaughtUp, startTransfer } from './transfer.js';
 
 /** The place at which the next append to a follower begins. The driver adds as many entries as it likes to carry. */
@@ -55,6 +56,7 @@ export function becomeLeader(server: ServerState): void {
     reads: [],
     round: 0,
     heartbeatDueMs: server.nowMs,
+    sparseRoundMs: Number.NEGATIVE_INFINITY,
     transfer: undefined,
     quiescence: { name: 'awake' },
   };
@@ -310,25 +312,23 @@ export function tickLeader(server: ServerState, role: LeaderRole): void {
 
 export function startHeartbeatRound(server: ServerState, role: LeaderRole): void {
   role.round++;
-  role.heartbeatDueMs = nextHeartbeatMs(server);
   const quiesce = asksToQuiesce(role);
   if (!quiesce) wakeLeader(server, role);
+  const sparse = isSparse(server);
+  if (sparse) role.sparseRoundMs = server.nowMs;
+  role.heartbeatDueMs = nextHeartbeatMs(server, sparse);
+  const heartbeat = { type: 'heartbeat', term: server.term, round: role.round, quiesce } as const;
   for (const [peer, progress] of role.progress) {
     const index = logIndex(Math.min(progress.matchIndex, server.commitIndex));
     progress.commitIndexSent = index;
-    server.send(peer, { type: 'heartbeat', term: server.term, commitIndex: index, round: role.round, quiesce });
+    server.send(peer, sparse ? { ...heartbeat, commitIndex: index, sparse } : { ...heartbeat, commitIndex: index });
   }
   confirmReads(server, role);
 }
 
 /** A leader that no quorum has answered for an election time-out steps down: it could commit nothing (section 6.2). */
 function checkQuorum(server: ServerState, role: LeaderRole): void {
-  const since = server.nowMs - server.settings.electionTimeoutMs;
-  const active = isQuorum(
-    server.configuration,
-    (actor) => actor === server.self || (role.progress.get(actor)?.lastHeardMs ?? 0) > since,
-  );
-  if (active) return;
+  if (isQuorum(server.configuration, (actor) => actor === server.self || isAnswering(server, role, actor))) return;
   // Where only the answers are lost, the followers still hear this server: they need not wait until they miss it.
   for (const peer of role.progress.keys())
     server.send(peer, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });

@@ -69,6 +69,8 @@ export interface Heartbeat {
   readonly round: number;
   /** Nothing is left to do: the receiver is asked to quiesce (quiescence.ts). */
   readonly quiesce: boolean;
+  /** The next round may come only after an election time-out (sparse-heartbeats.ts). Absent: no. */
+  readonly sparse?: boolean;
 }
 
 export interface HeartbeatResult {

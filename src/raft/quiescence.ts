@@ -4,6 +4,7 @@ import type { Heartbeat, HeartbeatResult, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { isQuorum } from './quorum.js';
 import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
+import { followsSparsely, wasSparse } from './sparse-heartbeats.js';
 
 /*
  * A group in which nothing happens quiesces: no heartbeats, no election timer.
@@ -77,7 +78,9 @@ export function followerLost(server: ServerState, role: LeaderRole, lost: ActorI
     const progress = role.progress.get(actor);
     return actor === server.self || (actor !== lost && progress !== undefined && isPresent(server, actor, progress));
   };
-  if (!isQuorum(server.configuration, remains)) wakeLeader(server, role);
+  if (isQuorum(server.configuration, remains)) return;
+  wakeLeader(server, role);
+  role.heartbeatDueMs = Math.min(role.heartbeatDueMs, nextHeartbeatMs(server));
 }
 
 /**
@@ -99,8 +102,9 @@ export function wakesLeader(message: Message): boolean {
 }
 
 /** Heartbeats of all groups are due at the same moments, so that those to one node travel together. */
-export function nextHeartbeatMs({ nowMs, settings: { heartbeatIntervalMs } }: ServerState): number {
-  return (Math.floor(nowMs / heartbeatIntervalMs) + 1) * heartbeatIntervalMs;
+export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = false): number {
+  const intervalMs = isSparse ? settings.electionTimeoutMs : settings.heartbeatIntervalMs;
+  return (Math.floor(nowMs / intervalMs) + 1) * intervalMs;
 }
 
 function hasNothingToDo(server: ServerState, role: LeaderRole): boolean {
@@ -139,9 +143,14 @@ export function agreesToQuiesce(server: ServerState, leader: ActorId, message: H
   return true;
 }
 
-/** A follower that had quiesced gives its leader an election time-out to be heard. */
+/** This server is a follower that leaves it to the driver to miss the leader. */
+export function reliesOnNode(server: ServerState): boolean {
+  return (server.role.name === 'follower' && server.role.quiescence === 'quiesced') || followsSparsely(server);
+}
+
+/** A follower that has relied on the driver gives its leader an election time-out to be heard. */
 export function wakeFollower(server: ServerState, role: FollowerRole): void {
-  if (role.quiescence !== 'quiesced') return;
+  if (!reliesOnNode(server)) return;
   role.quiescence = 'waking';
   server.leaderHeardMs = server.nowMs;
   server.awaitLeader();
@@ -183,12 +192,18 @@ export function isQuiesced({ role }: ServerState): boolean {
 }
 
 /**
- * The peers that a server that has quiesced relies on, or that rely on it. A follower that is waking may follow a
- * leader that is still quiesced.
+ * The peers that a server relies on, or that rely on it, while heartbeats are sparse or none. A follower that is
+ * waking may follow a leader that is still quiesced.
  */
-export function watchedPeers({ role }: ServerState): ActorId[] {
-  if (role.name === 'leader') return role.quiescence.name === 'quiesced' ? [...role.progress.keys()] : [];
-  return role.name === 'follower' && role.leader !== undefined && role.quiescence !== 'awake' ? [role.leader] : [];
+export function watchedPeers(server: ServerState): ActorId[] {
+  const { role } = server;
+  if (role.name === 'leader') return isQuiesced(server) || wasSparse(server, role) ? [...role.progress.keys()] : [];
+  return role.name === 'follower' && role.leader !== undefined && hearsSeldom(role) ? [role.leader] : [];
+}
+
+/** The follower's leader may have quiesced, or sends sparse heartbeats. */
+export function hearsSeldom(role: FollowerRole): boolean {
+  return role.quiescence !== 'awake' || role.isSparse === true;
 }
 
 /** The driver has heard nothing of a peer's node for an election time-out, or something again. */
@@ -205,8 +220,8 @@ export function peerPresenceChanged(server: ServerState, peer: ActorId, state: '
     if (progress === undefined) return;
     followerLost(server, role, peer);
     progress.lastHeardMs = Math.min(progress.lastHeardMs, nowMs - settings.electionTimeoutMs);
-  } else if (role.name === 'follower' && role.leader === peer && role.quiescence !== 'awake') {
-    const plannedMs = role.quiescence === 'waking' ? server.electionDeadlineMs : Number.POSITIVE_INFINITY;
+  } else if (role.name === 'follower' && role.leader === peer && hearsSeldom(role)) {
+    const plannedMs = role.quiescence !== 'quiesced' ? server.electionDeadlineMs : Number.POSITIVE_INFINITY;
     role.quiescence = 'waking';
     // The driver has waited for it already; many groups rely on the node, and must not all campaign at once.
     server.leaderHeardMs = nowMs - settings.electionTimeoutMs;

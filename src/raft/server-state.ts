@@ -4,6 +4,7 @@ import { Durability, type HardState, type Outbound } from './durability.js';
 import { isBehind, type LastEntry, LogShape, type TermStart } from './log-shape.js';
 import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
+import { leaderTimeoutMs } from './sparse-heartbeats.js';
 
 export interface Settings {
   /** A follower campaigns after one of these without a leader, and up to a quarter more. */
@@ -16,6 +17,8 @@ export interface Settings {
    * Default: no.
    */
   readonly quiescence?: boolean;
+  /** Heartbeats are sparse on a node with more groups awake than this. Default: `LIMITS.awakeGroups`. */
+  readonly sparseAbove?: number;
 }
 
 export interface FollowerRole {
@@ -23,6 +26,8 @@ export interface FollowerRole {
   readonly leader: ActorId | undefined;
   /** `quiesced`: it waits for no heartbeats; `waking`: it was quiesced, and has not heard the leader since. */
   quiescence: 'awake' | 'quiesced' | 'waking';
+  /** The leader's last heartbeat round was sparse. */
+  isSparse?: boolean;
 }
 
 export interface CandidateRole {
@@ -60,6 +65,8 @@ export interface LeaderRole {
   /** Number of the last heartbeat round that was started. */
   round: number;
   heartbeatDueMs: number;
+  /** When the last sparse round began. */
+  sparseRoundMs: number;
   /** Set while leadership is being handed over: no proposals are taken. */
   transfer: { readonly to: ActorId; readonly untilMs: number; sent: boolean } | undefined;
   quiescence: LeaderQuiescence;
@@ -103,6 +110,8 @@ export interface CoreOptions {
   readonly settings: Settings;
   readonly random: Random;
   readonly nowMs: number;
+  /** Of the node. A driver that gives it has to report nodes that fall silent. */
+  readonly countAwakeGroups?: () => number;
   /** Holds until {@link RaftCore.diskPressureChanged} tells another. Default: ok. */
   readonly diskPressure?: DiskPressure;
   readonly hardState: HardState;
@@ -125,6 +134,7 @@ export class ServerState {
   readonly self: ActorId;
   readonly settings: Settings;
   readonly random: Random;
+  readonly countAwakeGroups: () => number;
   readonly log: LogShape;
   /** A server uses the latest one in its log, committed or not (dissertation, section 4.1). */
   readonly configurations: IndexedHistory<IndexedConfiguration>;
@@ -160,6 +170,7 @@ export class ServerState {
     this.self = options.self;
     this.settings = options.settings;
     this.random = options.random;
+    this.countAwakeGroups = options.countAwakeGroups ?? (() => 0);
     this.nowMs = options.nowMs;
     this.diskPressure = options.diskPressure ?? 'ok';
     this.hardState = options.hardState;
@@ -252,7 +263,7 @@ export class ServerState {
   hearsLeader(): boolean {
     if (this.role.name === 'leader') return true;
     if (this.role.name === 'follower' && this.role.quiescence === 'quiesced') return true;
-    return this.leader !== undefined && this.nowMs - this.leaderHeardMs < this.settings.electionTimeoutMs;
+    return this.leader !== undefined && this.nowMs - this.leaderHeardMs < leaderTimeoutMs(this);
   }
 
   /**
@@ -304,8 +315,7 @@ export class ServerState {
    * that is little: of two that campaign at once even so, one stands back (`handleVoteRequest`).
    */
   awaitLeader(): void {
-    const { electionTimeoutMs } = this.settings;
-    this.resetElectionDeadline(electionTimeoutMs, electionTimeoutMs / 4);
+    this.resetElectionDeadline(leaderTimeoutMs(this), this.settings.electionTimeoutMs / 4);
   }
 
   /** Nothing is heard of the leader any more; the role and the term stay. */

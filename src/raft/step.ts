@@ -10,8 +10,17 @@ import {
   startHeartbeatRound,
 } from './leader.js';
 import { isPreVote, leaderOf, type Message } from './messages.js';
-import { askLeaderToSpeak, followerLost, wakeByCampaign, wakeFollower, wakesLeader } from './quiescence.js';
+import {
+  askLeaderToSpeak,
+  followerLost,
+  hearsSeldom,
+  isQuiesced,
+  wakeByCampaign,
+  wakeFollower,
+  wakesLeader,
+} from './quiescence.js';
 import type { FollowerRole, ServerState } from './server-state.js';
+import { wasSparse } from './sparse-heartbeats.js';
 
 /**
  * Throws INVALID_ARGUMENT where no member that works as it should can have sent the message: it must not be stepped in.
@@ -104,10 +113,12 @@ function wakeByMessage(server: ServerState, from: ActorId, message: Message): vo
   const { role } = server;
   // A server that was removed and has not heard of it campaigns for ever.
   if (!isVoter(server.configuration, from)) return;
-  if (role.name === 'leader' && role.quiescence.name === 'quiesced' && wakesLeader(message))
-    startHeartbeatRound(server, role);
   const campaigns = message.type === 'vote-request' && message.term > server.term;
-  if (role.name === 'follower' && role.quiescence !== 'awake' && campaigns) wakeByCampaign(server, role, from);
+  if (role.name === 'follower' && hearsSeldom(role) && campaigns) wakeByCampaign(server, role, from);
+  if (role.name !== 'leader') return;
+  const missesLeader = campaigns || (message.type === 'heartbeat-result' && message.round === 0);
+  const isAskedToSpeak = isQuiesced(server) ? wakesLeader(message) : missesLeader && wasSparse(server, role);
+  if (isAskedToSpeak) startHeartbeatRound(server, role);
 }
 
 /**

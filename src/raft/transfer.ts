@@ -32,11 +32,11 @@ export function handOverWhenCaughtUp(server: ServerState, role: LeaderRole): voi
 export function bestSuccessor(
   server: ServerState,
   role: LeaderRole,
-  isFit: (progress: Progress) => boolean = () => true,
+  isFit: (progress: Progress, actor: ActorId) => boolean = () => true,
 ): ActorId | undefined {
   const { voters } = server.configuration;
   const candidates = [...role.progress].filter(
-    ([actor, progress]) => voters.includes(actor) && progress.linkOpen && isFit(progress),
+    ([actor, progress]) => voters.includes(actor) && progress.linkOpen && isFit(progress, actor),
   );
   const pressure = ({ diskPressure }: Progress): number => (diskPressure === 'ok' ? 0 : 1);
   candidates.sort(

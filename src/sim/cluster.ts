@@ -65,6 +65,8 @@ export interface ClusterOptions {
   readonly cacheBytes: number;
   /** Whether a group in which nothing happens quiesces. */
   readonly quiescence: boolean;
+  /** Whether heartbeats are sparse however few groups are awake. */
+  readonly sparseHeartbeats?: boolean;
   readonly figures: Figures;
   readonly bug: PlantedBug | undefined;
 }
@@ -193,7 +195,11 @@ export class Cluster {
         }),
       clockChecks: SIMULATED_CLOCK_CHECKS,
       random: seededRandom(Math.floor(this.random() * 2 ** 31)),
-      settings: { ...SETTINGS, quiescence: this.options.quiescence },
+      settings: {
+        ...SETTINGS,
+        quiescence: this.options.quiescence,
+        ...(this.options.sparseHeartbeats && { sparseAbove: 0 }),
+      },
       founding: {
         clusterId: CLUSTER_ID,
         members: this.founders.members.map(({ actor: founder }) => memberOf(founder)),

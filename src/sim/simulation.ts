@@ -62,6 +62,7 @@ export class Simulation {
       segmentBytes: Math.floor(1024 * 2 ** (1 + 5 * this.random())),
       cacheBytes: Math.floor(512 * 2 ** (10 * this.random())),
       quiescence: this.quiescence,
+      sparseHeartbeats: seed % 4 === 3,
       figures: this.figures,
       bug,
     });

@@ -45,7 +45,7 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
     case 'append-result':
       return { $case: 'appendResult', value: message };
     case 'heartbeat':
-      return { $case: 'heartbeat', value: message };
+      return { $case: 'heartbeat', value: { sparse: false, ...message } };
     case 'heartbeat-result':
       return { $case: 'heartbeatResult', value: heartbeatResultToWire(message) };
     case 'timeout-now':
@@ -100,8 +100,10 @@ function fromWire(
       return received('vote-response', wire.value);
     case 'appendResult':
       return received('append-result', wire.value);
-    case 'heartbeat':
-      return received('heartbeat', wire.value);
+    case 'heartbeat': {
+      const { sparse, ...value } = wire.value;
+      return received('heartbeat', sparse ? wire.value : value);
+    }
     case 'heartbeatResult': {
       const { diskPressure: sent, ...value } = wire.value;
       const diskPressure = DISK_PRESSURES[sent];

@@ -92,8 +92,20 @@ test('a node with many groups awake sends their heartbeats less often, and no le
     return types.filter((type) => type === 'heartbeat').length / (2 * 2 * (streams + 1));
   };
   assert.equal(await perSecondWith(GROUPS), 1000 / SETTINGS.heartbeatIntervalMs);
-  const least = (1000 * LIMITS.leastHeartbeatsPerTimeout) / SETTINGS.electionTimeoutMs;
-  assert.equal(await perSecondWith(2 * LIMITS.awakeGroups), least);
+  assert.equal(await perSecondWith(2 * LIMITS.awakeGroups), 1000 / SETTINGS.electionTimeoutMs);
+});
+
+test('a node with many groups awake that is cut off loses them all within about two election time-outs', async () => {
+  const cluster = new TestCluster({ streams: 2 * LIMITS.awakeGroups, random: seededRandom(1) });
+  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+  await cluster.advance(3000);
+  const lost = cluster.leaders()[0] ?? 1;
+  cluster.cut(lost);
+  const leads = (actor: number, group: number): boolean => cluster.stream(actor, group).group.role === 'leader';
+  await cluster.advance(SETTINGS.electionTimeoutMs + 2 * SETTINGS.heartbeatIntervalMs);
+  assert.ok(!cluster.streams.some((group) => leads(lost, group)));
+  await cluster.advance(SETTINGS.electionTimeoutMs);
+  assert.ok(cluster.streams.every((group) => [1, 2, 3].some((actor) => leads(actor, group))));
 });
 
 test('all groups that a killed node led have another leader within 200 ms', async (context) => {

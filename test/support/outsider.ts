@@ -49,7 +49,10 @@ function anyMessage(pick: Pick): NonNullable<proto.DeliverRequest['message']> {
       $case: 'appendResult',
       value: { term: number(), accepted: flag(), index: number(), hintIndex: number(), hintTerm: number() },
     }),
-    () => ({ $case: 'heartbeat', value: { term: number(), commitIndex: number(), round: number(), quiesce: flag() } }),
+    () => ({
+      $case: 'heartbeat',
+      value: { term: number(), commitIndex: number(), round: number(), quiesce: flag(), sparse: flag() },
+    }),
     () => ({
       $case: 'heartbeatResult',
       value: { term: number(), round: number(), quiesced: flag(), diskPressure: pick([0, 1, 2]) },

@@ -136,6 +136,7 @@ export interface Heartbeat {
   commitIndex: number;
   round: number;
   quiesce: boolean;
+  sparse: boolean;
 }
 
 export interface HeartbeatResult {
@@ -1537,7 +1538,7 @@ export const AppendResult: MessageFns<AppendResult> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { term: 0, commitIndex: 0, round: 0, quiesce: false };
+  return { term: 0, commitIndex: 0, round: 0, quiesce: false, sparse: false };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -1553,6 +1554,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.quiesce !== false) {
       writer.uint32(32).bool(message.quiesce);
+    }
+    if (message.sparse !== false) {
+      writer.uint32(40).bool(message.sparse);
     }
     return writer;
   },
@@ -1600,6 +1604,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.quiesce = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.sparse = reader.bool();
             continue;
           }
         }
