@@ -11,6 +11,8 @@ export const TIME_LIMITS = {
   journalAgeMs: 10_000,
   /** A journal that fills uses its file again for so long. */
   journalFileAgeMs: 60_000,
+  /** So many election time-outs may pass between sparse heartbeats while their node is heard. */
+  missedSparseHeartbeats: 5,
   /** How long a follower may not know of a commit that no append has told it of … */
   commitNoticeMs: 5,
   /** … and how much longer where many groups are awake. */

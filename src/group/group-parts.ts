@@ -84,7 +84,6 @@ export function partsOf<C extends Command, M extends StateMachine>({
     ...options,
     ...recovered,
     nowMs: options.clock.nowMs(),
-    countAwakeGroups: () => options.deadlines.awakeGroups,
     lastIndex: recovered.tail.index,
     configurations: recovered.memberships.map(({ index, membership }) => ({ index, configuration: membership })),
   });

@@ -73,7 +73,7 @@ export class Group<C extends Command, M extends StateMachine> {
     this.snapshots = new Snapshots(parts);
     this.cutter = new LogCutter(parts);
     this.replicator = new Replicator(parts, this.snapshots);
-    const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs()));
+    const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
     const onDue = (): void => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick);
     this.deadline = parts.deadlines.add(onDue, { isOfGroup: true });
     this.seenRole = { role: core.role, term: core.term, leader: core.leader };

@@ -172,9 +172,10 @@ export class RaftCore {
     return role.name !== 'follower' && this.mayWin;
   }
 
-  /** Lets time pass: heartbeats, elections, time-outs. */
-  tick(nowMs: number): void {
+  /** Lets time pass: heartbeats, elections, time-outs. Many `awakeGroups` on the node make heartbeats sparse. */
+  tick(nowMs: number, awakeGroups = 0): void {
     this.observe(nowMs);
+    this.server.awakeGroups = awakeGroups;
     const { role } = this.server;
     if (this.isQuiesced) return;
     if (role.name === 'leader') tickLeader(this.server, role);

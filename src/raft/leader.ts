@@ -23,7 +23,7 @@ import {
 } from './quiescence.js';
 import { committedIndex, isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
-import { isAnswering, isSparse } from './sparse-heartbeats.js';
+import { isAnswering, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 import { handOverWhenCaughtUp, startTransfer } from './transfer.js';
 
 /** The place at which the next append to a follower begins. The driver adds as many entries as it likes to carry. */
@@ -152,6 +152,8 @@ function isReadyToVote(server: ServerState, progress: Progress | undefined): boo
  */
 function leaveOffice(server: ServerState, role: LeaderRole): void {
   sendCommitNotices(server, role);
+  // The followers learn that they can't rely on this node any more.
+  if (wasSparse(server, role)) startHeartbeatRound(server, role);
   if (!startTransfer(server, role, undefined)) server.becomeFollower(server.term, undefined);
 }
 
@@ -250,6 +252,7 @@ export function handleHeartbeatResult(
   const progress = role.progress.get(from);
   if (progress === undefined) return;
   progress.lastHeardMs = server.nowMs;
+  if (message.round > 0) progress.isDoubted = false;
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   notePressure(progress, message);
   progress.giveUpSnapshot(server.nowMs - server.settings.electionTimeoutMs);
@@ -316,7 +319,7 @@ export function startHeartbeatRound(server: ServerState, role: LeaderRole): void
   if (!quiesce) wakeLeader(server, role);
   const sparse = isSparse(server);
   if (sparse) role.sparseRoundMs = server.nowMs;
-  role.heartbeatDueMs = nextHeartbeatMs(server, sparse);
+  role.heartbeatDueMs = nextHeartbeatMs(server, sparse && trustsQuorum(server, role));
   const heartbeat = { type: 'heartbeat', term: server.term, round: role.round, quiesce } as const;
   for (const [peer, progress] of role.progress) {
     const index = logIndex(Math.min(progress.matchIndex, server.commitIndex));

@@ -32,6 +32,8 @@ export class Progress {
   /** Messages can reach the follower. */
   linkOpen: boolean;
   lastHeardMs: number;
+  /** It may not hear the leader's sparse heartbeats, and has answered no round since that came up. */
+  isDoubted = false;
   /** The latest heartbeat round that the follower answered. */
   confirmedRound = 0;
   /** Its disk, as it reported last. */

@@ -4,7 +4,7 @@ import type { Heartbeat, HeartbeatResult, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { isQuorum } from './quorum.js';
 import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
-import { followsSparsely, wasSparse } from './sparse-heartbeats.js';
+import { doubt, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 
 /*
  * A group in which nothing happens quiesces: no heartbeats, no election timer.
@@ -78,9 +78,9 @@ export function followerLost(server: ServerState, role: LeaderRole, lost: ActorI
     const progress = role.progress.get(actor);
     return actor === server.self || (actor !== lost && progress !== undefined && isPresent(server, actor, progress));
   };
-  if (isQuorum(server.configuration, remains)) return;
-  wakeLeader(server, role);
-  role.heartbeatDueMs = Math.min(role.heartbeatDueMs, nextHeartbeatMs(server));
+  if (!isQuorum(server.configuration, remains)) wakeLeader(server, role);
+  doubt(server, role, lost);
+  if (!trustsQuorum(server, role)) role.heartbeatDueMs = Math.min(role.heartbeatDueMs, nextHeartbeatMs(server));
 }
 
 /**
@@ -145,7 +145,7 @@ export function agreesToQuiesce(server: ServerState, leader: ActorId, message: H
 
 /** This server is a follower that leaves it to the driver to miss the leader. */
 export function reliesOnNode(server: ServerState): boolean {
-  return (server.role.name === 'follower' && server.role.quiescence === 'quiesced') || followsSparsely(server);
+  return (server.role.name === 'follower' && server.role.quiescence === 'quiesced') || server.followsSparsely;
 }
 
 /** A follower that has relied on the driver gives its leader an election time-out to be heard. */

@@ -1,10 +1,9 @@
-import { type ActorId, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
+import { type ActorId, LIMITS, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
 import { type Configuration, type IndexedConfiguration, IndexedHistory, isMember, isVoter } from './configuration.js';
 import { Durability, type HardState, type Outbound } from './durability.js';
 import { isBehind, type LastEntry, LogShape, type TermStart } from './log-shape.js';
 import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
-import { leaderTimeoutMs } from './sparse-heartbeats.js';
 
 export interface Settings {
   /** A follower campaigns after one of these without a leader, and up to a quarter more. */
@@ -110,8 +109,6 @@ export interface CoreOptions {
   readonly settings: Settings;
   readonly random: Random;
   readonly nowMs: number;
-  /** Of the node. A driver that gives it has to report nodes that fall silent. */
-  readonly countAwakeGroups?: () => number;
   /** Holds until {@link RaftCore.diskPressureChanged} tells another. Default: ok. */
   readonly diskPressure?: DiskPressure;
   readonly hardState: HardState;
@@ -134,7 +131,6 @@ export class ServerState {
   readonly self: ActorId;
   readonly settings: Settings;
   readonly random: Random;
-  readonly countAwakeGroups: () => number;
   readonly log: LogShape;
   /** A server uses the latest one in its log, committed or not (dissertation, section 4.1). */
   readonly configurations: IndexedHistory<IndexedConfiguration>;
@@ -160,6 +156,8 @@ export class ServerState {
   leaderHeardMs = Number.NEGATIVE_INFINITY;
   /** Terms that this server has entered since it last led, or heard a leader. */
   leaderlessTerms = 0;
+  /** On this node, as of the last tick. */
+  awakeGroups = 0;
   output = new Output();
   /** The configurations mean another server by this one's name: one that had the name before it. */
   hasStaleIdentity = false;
@@ -170,7 +168,6 @@ export class ServerState {
     this.self = options.self;
     this.settings = options.settings;
     this.random = options.random;
-    this.countAwakeGroups = options.countAwakeGroups ?? (() => 0);
     this.nowMs = options.nowMs;
     this.diskPressure = options.diskPressure ?? 'ok';
     this.hardState = options.hardState;
@@ -243,6 +240,18 @@ export class ServerState {
     return this.role.name === 'follower' ? this.role.leader : undefined;
   }
 
+  /** This server is a follower that is awake, gets sparse heartbeats, and hears the node that they come from. */
+  get followsSparsely(): boolean {
+    const { role } = this;
+    if (role.name !== 'follower' || role.leader === undefined) return false;
+    return role.isSparse === true && role.quiescence === 'awake' && !this.silentPeers.has(role.leader);
+  }
+
+  /** How long this server waits for a word of its leader. */
+  private get leaderTimeoutMs(): number {
+    return (this.followsSparsely ? LIMITS.missedSparseHeartbeats : 1) * this.settings.electionTimeoutMs;
+  }
+
   setHardState(next: HardState): void {
     if (next.term === this.hardState.term && next.vote === this.hardState.vote) return;
     if (next.term > this.hardState.term) {
@@ -263,7 +272,7 @@ export class ServerState {
   hearsLeader(): boolean {
     if (this.role.name === 'leader') return true;
     if (this.role.name === 'follower' && this.role.quiescence === 'quiesced') return true;
-    return this.leader !== undefined && this.nowMs - this.leaderHeardMs < leaderTimeoutMs(this);
+    return this.leader !== undefined && this.nowMs - this.leaderHeardMs < this.leaderTimeoutMs;
   }
 
   /**
@@ -315,7 +324,7 @@ export class ServerState {
    * that is little: of two that campaign at once even so, one stands back (`handleVoteRequest`).
    */
   awaitLeader(): void {
-    this.resetElectionDeadline(leaderTimeoutMs(this), this.settings.electionTimeoutMs / 4);
+    this.resetElectionDeadline(this.leaderTimeoutMs, this.settings.electionTimeoutMs / 4);
   }
 
   /** Nothing is heard of the leader any more; the role and the term stay. */

@@ -20,7 +20,7 @@ import {
   wakesLeader,
 } from './quiescence.js';
 import type { FollowerRole, ServerState } from './server-state.js';
-import { wasSparse } from './sparse-heartbeats.js';
+import { doubt, wasSparse } from './sparse-heartbeats.js';
 
 /**
  * Throws INVALID_ARGUMENT where no member that works as it should can have sent the message: it must not be stepped in.
@@ -116,9 +116,17 @@ function wakeByMessage(server: ServerState, from: ActorId, message: Message): vo
   const campaigns = message.type === 'vote-request' && message.term > server.term;
   if (role.name === 'follower' && hearsSeldom(role) && campaigns) wakeByCampaign(server, role, from);
   if (role.name !== 'leader') return;
-  const missesLeader = campaigns || (message.type === 'heartbeat-result' && message.round === 0);
-  const isAskedToSpeak = isQuiesced(server) ? wakesLeader(message) : missesLeader && wasSparse(server, role);
-  if (isAskedToSpeak) startHeartbeatRound(server, role);
+  if (isQuiesced(server)) {
+    if (wakesLeader(message)) startHeartbeatRound(server, role);
+  } else if (missesLeader(server, message) && wasSparse(server, role)) {
+    doubt(server, role, from);
+    startHeartbeatRound(server, role);
+  }
+}
+
+function missesLeader({ term }: ServerState, message: Message): boolean {
+  if (message.type === 'vote-request') return message.preVote;
+  return message.type === 'heartbeat-result' && message.round === 0 && message.term === term;
 }
 
 /**

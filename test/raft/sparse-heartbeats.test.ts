@@ -93,3 +93,35 @@ test('a group with a learner keeps its usual heartbeats', () => {
   run(cluster, TIMEOUT_MS);
   assert.equal(sentWithin(cluster, TIMEOUT_MS).length, 10 * 4);
 });
+
+test('a leader that one follower does not hear, and that does not hear the other, gives way soon', () => {
+  const { cluster } = sparseCluster();
+  cluster.cut(1, 2);
+  cluster.cut(3, 1);
+  run(cluster, TIMEOUT_MS);
+  cluster.presence(2, 1, 'silent');
+  cluster.presence(1, 3, 'silent');
+  run(cluster, 1.5 * TIMEOUT_MS);
+  assert.ok(cluster.leaders.length === 1 && cluster.leaders[0] !== 1, `${cluster.leaders} leads`);
+});
+
+test('a leader outlasts a short loss of its links just before a round', () => {
+  const { cluster } = sparseCluster();
+  run(cluster, 0.9 * TIMEOUT_MS);
+  cluster.cut(1);
+  for (const follower of [2, 3]) cluster.link(1, follower, 'closed');
+  run(cluster, 0.5 * TIMEOUT_MS);
+  cluster.heal();
+  for (const follower of [2, 3]) cluster.link(1, follower, 'open');
+  assert.ok(!sentWithin(cluster, 2 * TIMEOUT_MS).includes('vote-request'));
+});
+
+test('a leader that has left is missed as usual where its successor is not told', () => {
+  const { cluster } = sparseCluster();
+  cluster.onSent = ({ message }) => {
+    if (message.type === 'timeout-now') cluster.inFlight.pop();
+  };
+  cluster.change(1, ['removed', 1]);
+  run(cluster, 1.25 * TIMEOUT_MS);
+  assert.deepEqual(cluster.leaders, [2]);
+});
