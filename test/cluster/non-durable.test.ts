@@ -98,6 +98,8 @@ test('events that are not stored reach those who listen at any node, in order, a
 
   const leader = await cluster.leader();
   const silent = cluster.nodes.find((node) => node !== follower && node !== leader);
+  // The first listeners may have left a node that was slow for a second.
+  for (const { actor } of cluster.nodes) await listen(cluster.client({ ...at(actor), identity }));
   silent?.pause();
   assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 2, 'a node that does not answer holds nobody up');
   silent?.resume();
