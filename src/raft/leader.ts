@@ -329,7 +329,7 @@ export function startHeartbeatRound(server: ServerState, role: LeaderRole): void
   confirmReads(server, role);
 }
 
-/** A leader that no quorum has answered for an election time-out steps down: it could commit nothing (section 6.2). */
+/** A leader that no quorum has answered in time steps down: it could commit nothing (section 6.2). */
 function checkQuorum(server: ServerState, role: LeaderRole): void {
   if (isQuorum(server.configuration, (actor) => actor === server.self || isAnswering(server, role, actor))) return;
   // Where only the answers are lost, the followers still hear this server: they need not wait until they miss it.

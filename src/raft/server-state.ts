@@ -320,7 +320,7 @@ export class ServerState {
   }
 
   /**
-   * Gives a leader an election time-out to be heard. All that wait for the next leader lose what is added at random, so
+   * Gives a leader its time to be heard. All that wait for the next leader lose what is added at random, so
    * that is little: of two that campaign at once even so, one stands back (`handleVoteRequest`).
    */
   awaitLeader(): void {
