@@ -3,17 +3,21 @@ import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../s
 import type { AccountInfo, Permission } from '../src/client/index.js';
 import { checkAccountName } from '../src/event/index.js';
 import { collect } from './command-word.js';
-import { clientCommand, Settings, withReader } from './options.js';
-import { printResult, tableOf } from './output.js';
+import { clientCommand, Settings, streamOf, withReader } from './options.js';
+import { printResult, tableOf, warn } from './output.js';
 
 export const PERMISSION_HELP = `Actions are append, read, consume (groups and channels), manage (streams, groups
 and channels), admin (everything about the cluster) and monitor (status, metrics).
 Roles are producer (append), consumer (read, consume), monitor, and admin (all).`;
 
 export function addPermissionOptions(command: Command): Command {
+  const streams = new Set<string>();
   return command
+    .on('option:stream', (stream: string) => {
+      if (streams.add(stream).size > 1) new Settings(command).refuse('stream', 'repeat --on to allow several streams');
+    })
     .option('--allow <actions>', 'a comma list of actions and roles')
-    .option('--on <stream>', 'only in this stream; repeatable (default: all)', collect)
+    .option('--on <stream>', 'only in this stream; repeatable (default: --stream, or all)', collect)
     .option('-n, --namespace <glob>', 'only with these namespaces; repeatable (default: all)', collect);
 }
 
@@ -35,9 +39,23 @@ export function permissionOf(settings: Settings): Permission {
   if (!settings.isGiven('allow')) settings.missing('allow');
   return {
     actions: actionsOf(settings),
-    streams: settings.list('on') ?? [],
+    streams: streamsOf(settings),
     namespaces: settings.list('namespace') ?? [],
   };
+}
+
+/** A stream from the environment or a context is a default for reads and writes, and does not limit a permission. */
+function streamsOf(settings: Settings): readonly string[] {
+  const on = settings.list('on');
+  if (!settings.isGiven('stream')) return on ?? [];
+  const stream = streamOf(settings);
+  if (!settings.isFlagGiven('stream')) {
+    if (on === undefined) warn(`the permission covers all streams; add --on ${stream} to limit it`);
+    return on ?? [];
+  }
+  if (on === undefined || !settings.isFlagGiven('on')) return [stream];
+  if (!on.includes(stream)) warn(`--on overrides --stream; the permission does not cover "${stream}"`);
+  return on;
 }
 
 function actionsOf(settings: Settings): Action[] {

@@ -35,9 +35,9 @@ function createCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));
-    const permissions = ['allow', 'on', 'namespace'].some((name) => settings.isGiven(name))
-      ? [permissionOf(settings)]
-      : undefined;
+    const isLimited =
+      settings.isFlagGiven('stream') || ['allow', 'on', 'namespace'].some((name) => settings.isGiven(name));
+    const permissions = isLimited ? [permissionOf(settings)] : undefined;
     const lifetimeMs = settings.parsed('expires-in', durationOf);
     const password = user === undefined ? undefined : await passwordOf(settings);
     const created = await withReader(settings, ({ access }) =>

@@ -32,6 +32,23 @@ test('an API key for a part of everything', async (context) => {
       });
   });
 
+  await context.test('is limited by --stream, as are users and tokens', async () => {
+    const run = (line: string) => cluster.command(node, [...line.split(' '), '--cluster-key', cluster.key.path]);
+    const created = await run('key create by-stream --allow producer --stream jobs');
+    await run('--stream jobs user create ann --password long-enough --allow producer');
+    assert.deepEqual((await admin.access.user('ann')).permissions, [on('jobs', 'append')]);
+    const wide = await keyWith('wide', on('jobs', 'append'), on('default', 'append'));
+    const token = await run(`token create --api-key ${wide} --allow append --stream jobs`);
+    for (const credential of [{ apiKey: created.stdout.trim() }, { token: token.stdout.trim() }]) {
+      await cluster.client({ ca, ...credential, stream: 'jobs' }).publish([{ namespace: '/a' }]);
+      await assert.rejects(cluster.client({ ca, ...credential }).produce({ namespace: '/a' }), {
+        code: 'PERMISSION_DENIED',
+      });
+    }
+    assert.match((await run(`token create --api-key ${wide} --stream jobs`)).stderr, /--allow.*missing/);
+    assert.match((await run('key create two --allow read --stream a --stream b')).stderr, /repeat --on/);
+  });
+
   await context.test('reads and lists the one namespace that it is limited to', async () => {
     await admin.append([{ namespace: '/orders/1' }, { namespace: '/orders/10' }]);
     const apiKey = await keyWith('one-order', { ...on('default', 'read'), namespaces: ['/orders/1'] });
