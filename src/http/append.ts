@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../base/index.js';
@@ -101,7 +102,7 @@ function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   if (text === undefined) return [];
   let values: unknown;
   try {
-    values = JSON.parse(`[${text}]`);
+    values = JSON.parse(`[${decodeHeader(String(text))}]`);
   } catch (cause) {
     throw invalidArgument(`append-condition: not JSON, such as {"globs":["/users/ann"]}: ${messageOf(cause)}`, {
       cause,
@@ -113,6 +114,12 @@ function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
       after: after === undefined ? undefined : parseEventId(after, `append-condition[${at}].after`),
     }),
   );
+}
+
+/** Node.js decodes headers as Latin-1. That suits `fetch`, but curl and most other clients send UTF-8. */
+function decodeHeader(latin1: string): string {
+  const bytes = Buffer.from(latin1, 'latin1');
+  return isUtf8(bytes) ? bytes.toString('utf8') : latin1;
 }
 
 const KEY_LENGTH_MAX = 255;

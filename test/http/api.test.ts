@@ -299,3 +299,24 @@ describe('HTTP API', () => {
     leaving.abort();
   });
 });
+
+describe('a condition with a name that is not ASCII', () => {
+  for (const [encoding, name] of [
+    ['utf8', '/users/josé'],
+    ['utf8', '/users/山田😀'],
+    ['latin1', '/users/josé'],
+  ] as const) {
+    it(`applies to ${name} when sent as ${encoding}`, async () => {
+      const batches: NewBatch[] = [];
+      const url = await serve({
+        append: async (_, batch) => {
+          batches.push(batch);
+          return RECEIPT;
+        },
+      });
+      const header = Buffer.from(JSON.stringify({ globs: [name] }), encoding).toString('latin1');
+      await post(url, JSON.stringify({ namespace: name }), { 'append-condition': header });
+      assert.deepEqual(batches[0]?.conditions?.[0]?.globs, [name]);
+    });
+  }
+});
