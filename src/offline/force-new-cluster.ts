@@ -22,7 +22,7 @@ import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import { segmentsPath } from '../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../storage/segment/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import type { StoppedNodeAddress } from './held-node.js';
+import { type StoppedNodeAddress, withHeldNode, withMirror } from './held-node.js';
 import {
   beginNewCluster,
   clusterStateIn,
@@ -92,9 +92,14 @@ export interface SurvivorOptions extends StoppedNodeAddress {
  * changed. Throws INVALID_ARGUMENT where there is no such node, or it runs.
  */
 export async function inspectSurvivor(options: SurvivorOptions): Promise<Survivor> {
-  return await withStoppedNode(options, async (folder) => {
-    const isBegun = (await readPlan(folder.disk, folder.path)) !== undefined;
-    return survivorOf(folder, isBegun ? undefined : await heldBy(folder));
+  await survivorFolder(options);
+  return await withHeldNode(options, async ({ scratchPath }) => {
+    const folder = await survivorFolder(options);
+    if ((await readPlan(folder.disk, folder.path)) !== undefined) return survivorOf(folder, undefined);
+    const held = await withMirror(groupsPathOf(folder.path), groupsPathOf(scratchPath), () =>
+      heldBy({ ...folder, path: scratchPath }),
+    );
+    return survivorOf(folder, held);
   });
 }
 
@@ -147,21 +152,26 @@ async function begin(
   return { plan, lostStreams: lostWith(held) };
 }
 
+async function survivorFolder({ dataDir, actor, disk = nodeDisk }: SurvivorOptions): Promise<StoppedFolder> {
+  const path = nodePathOf(resolve(dataDir), actorId(actor));
+  const identity = await readIdentity(path, disk);
+  if (identity?.clusterId === undefined)
+    throw refused(`${path} is no node that was part of a cluster: look at --data-dir and --actor-id`);
+  if (identity.actor !== actor) throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
+  return { path, identity, disk };
+}
+
 async function withStoppedNode<Result>(
-  { dataDir, actor: number, disk = nodeDisk }: SurvivorOptions,
+  options: SurvivorOptions,
   action: (folder: StoppedFolder) => Promise<Result>,
 ): Promise<Result> {
-  const actor = actorId(number);
-  const path = nodePathOf(resolve(dataDir), actor);
-  if ((await readIdentity(path, disk))?.clusterId === undefined)
-    throw refused(`${path} is no node that was part of a cluster: look at --data-dir and --actor-id`);
+  const { path } = await survivorFolder(options);
   const lock = await lockDirectory(join(path, 'lock'));
-  if (lock === undefined) throw refused(`actor ${actor} is running on ${dataDir}: a recovery needs it stopped`);
+  if (lock === undefined)
+    throw refused(`actor ${options.actor} is running on ${options.dataDir}: a recovery needs it stopped`);
   try {
-    const identity = await readIdentity(path, disk);
-    if (identity?.actor !== actor)
-      throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
-    return await action({ path, identity, disk });
+    // The node may have changed its identity before it released the lock.
+    return await action(await survivorFolder(options));
   } finally {
     await lock.release();
   }

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type ActorId, actorId, FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { nodePathOf } from '../storage/directory/index.js';
-import { type DiskDatabase, systemCodeOf } from '../storage/disk/index.js';
-import { lockDirectory, openLevelDatabase } from '../storage/level/index.js';
+import { type DiskDatabase, systemCodeOf, unlessDamaged } from '../storage/disk/index.js';
+import { liveTables, lockDirectory, openLevelDatabase } from '../storage/level/index.js';
 
 /** Which node is meant; it must not run. */
 export interface StoppedNodeAddress {
@@ -128,14 +128,18 @@ function named(error: unknown, view: string, path: string): FlotillaError {
 
 async function mirror(path: string, view: string): Promise<void> {
   await mkdir(view, { recursive: true });
-  for (const entry of await readdir(path, { withFileTypes: true })) {
+  const entries = await readdir(path, { withFileTypes: true });
+  // LevelDB may reuse the name of a table that its manifest does not list, and would then write through the link.
+  const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDamaged(liveTables(resolve(path))) : [];
+  for (const entry of entries) {
     const [from, to] = [resolve(path, entry.name), join(view, entry.name)];
     if (entry.isDirectory()) await mirror(from, to);
-    else if (WRITTEN_IN_PLACE.test(entry.name)) await copyFile(from, to);
-    else if (!OWN_TO_A_PROCESS.test(entry.name)) await symlink(from, to);
+    else if (ONLY_READ.test(entry.name) || tables?.some((table) => table.path === from)) await symlink(from, to);
+    else if (!OWN_TO_A_PROCESS.test(entry.name)) await copyFile(from, to);
   }
 }
 
-const WRITTEN_IN_PLACE = /^(hard-state|marker|CURRENT|MANIFEST-\d+)$/;
+/** Files that a start may replace or delete, but never writes in place. */
+const ONLY_READ = /^(\d+\.log|header|footer|checkpoint|namespaces)$/;
 /** LevelDB's lock and its log for people. */
 const OWN_TO_A_PROCESS = /^(LOCK|LOG|LOG\.old)$/;

@@ -55,6 +55,17 @@ export interface DiskFile {
 export interface DatabaseOptions {
   /** What is written up to this size stays in the engine's write-ahead log. */
   readonly writeBufferBytes: number;
+  /**
+   * Records known to have been written. If the engine's recovery would discard some of them, opening rejects with
+   * DATA_LOSS and changes no file. Omit it only for a disposable copy.
+   */
+  readonly required?: IndexRange;
+}
+
+/** Both ends are inclusive. The range is empty if `last` is below `first`. */
+export interface IndexRange {
+  readonly first: number;
+  readonly last: number;
 }
 
 /** A value and its key. What a database returns is not to be believed before it is verified. */

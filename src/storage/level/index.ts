@@ -1,3 +1,4 @@
 export { type DirectoryLock, lockDirectory } from './directory-lock.js';
 export { openLevelDatabase } from './level-database.js';
+export { liveTables } from './manifest.js';
 export { nodeDisk } from './node-disk.js';

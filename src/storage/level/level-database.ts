@@ -4,6 +4,7 @@ import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { Semaphore } from '../../group/index.js';
 import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn } from '../disk/index.js';
 import { liveTables } from './manifest.js';
+import { requireLosslessRecovery } from './recovery-check.js';
 import { type Hole, inspect, without } from './table-check.js';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
@@ -14,7 +15,9 @@ export function createLevelDatabase(path: string, options: DatabaseOptions): Pro
 
 /** Never makes one: LevelDB takes a directory without `CURRENT` for a new database. See {@link inspect}. */
 export async function openLevelDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase> {
-  const { holes, writeBufferBytes } = await inspect(path, options.writeBufferBytes);
+  const tables = await liveTables(path);
+  if (options.required !== undefined) await requireLosslessRecovery(path, tables, options.required);
+  const { holes, writeBufferBytes } = await inspect(path, tables, options.writeBufferBytes);
   return openLevel(path, { writeBufferBytes }, { createIfMissing: false, errorIfExists: false }, holes);
 }
 

@@ -3,7 +3,7 @@ import { uncompress } from 'snappyjs';
 import { FlotillaError, messageOf, present, viewOf } from '../../base/index.js';
 import { logSizesIn, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo, maskedChecksum } from './format.js';
-import { type LiveTable, liveTables } from './manifest.js';
+import type { LiveTable } from './manifest.js';
 
 /** What is damaged in a closed database, and how it can be opened all the same. */
 export interface Inspection {
@@ -22,8 +22,11 @@ export interface Inspection {
  * Lookups give it another, which needs keys that one table covers and only an
  * older one has; a segment's tables are not such.
  */
-export async function inspect(path: string, writeBufferBytes: number): Promise<Inspection> {
-  const tables = await liveTables(path);
+export async function inspect(
+  path: string,
+  tables: readonly LiveTable[],
+  writeBufferBytes: number,
+): Promise<Inspection> {
   const holes: Hole[] = [];
   for (const table of tables) holes.push(...(await holesIn(table)));
   const [hole] = holes.sort((one, other) => one.from - other.from);

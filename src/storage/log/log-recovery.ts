@@ -84,9 +84,9 @@ export async function recoverLog(
   const memberships: IndexedMembership[] = [{ index: membershipIndex, membership }];
   let tail = begin;
   try {
-    for (const each of found.segments) {
+    for (const [position, each] of found.segments.entries()) {
       requireContinuation(tail, each, oldest.header);
-      const { segment, summary } = await openSegment(each, each === found.segments.at(-1), known, settings);
+      const { segment, summary } = await openSegment(each, found.segments[position + 1], known, settings);
       segments.push(segment);
       termStarts.push(...summary.termStarts);
       memberships.push(...summary.memberships);
@@ -168,10 +168,11 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
  */
 async function openSegment(
   { directory, header }: FoundSegment,
-  isYoungest: boolean,
+  next: FoundSegment | undefined,
   { marker, journaled }: KnownEnd,
   settings: DatabaseSettings,
 ): Promise<{ segment: Segment; summary: ContentsSummary }> {
+  const isYoungest = next === undefined;
   const footer = await unlessDamaged(readFooter(settings.disk, directory));
   if (footer !== undefined && !isYoungest)
     return { segment: Segment.existing(directory, header, settings, footer), summary: footer };
@@ -179,7 +180,8 @@ async function openSegment(
   try {
     let atMarker: LogPlace | undefined;
     let atFooter: LogPlace | undefined;
-    await segment.scan((record) => {
+    const knownEnd = next?.header.before.index ?? Math.max(marker.index, footer?.tail.index ?? 0);
+    await segment.scan(knownEnd, (record) => {
       if (record.index === marker.index) atMarker = record;
       if (record.index === footer?.tail.index) atFooter = record;
     });

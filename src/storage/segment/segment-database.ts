@@ -1,6 +1,6 @@
 import { type ByteBudget, FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
 import type { Clock, MachineKinds, RecordSource, Timer } from '../../group/index.js';
-import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase } from '../disk/index.js';
+import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase, IndexRange } from '../disk/index.js';
 import type { NamespaceIndexer } from '../namespace-index/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
@@ -60,6 +60,8 @@ export interface DatabaseSettings {
  */
 export class SegmentDatabase implements Buffering {
   readonly path: string;
+  /** See `DatabaseOptions.required`. */
+  required: IndexRange = { first: 1, last: 0 };
   private readonly settings: DatabaseSettings;
   private pinned: boolean;
   private retired = false;
@@ -157,7 +159,9 @@ export class SegmentDatabase implements Buffering {
     if (this.retired) throw new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`);
     this.users++;
     try {
-      this.opened ??= this.open(() => this.settings.disk.openDatabase(this.path, databaseOptions(this.settings)));
+      this.opened ??= this.open(() =>
+        this.settings.disk.openDatabase(this.path, { required: this.required, ...databaseOptions(this.settings) }),
+      );
       return await action(await this.opened);
     } finally {
       this.users--;

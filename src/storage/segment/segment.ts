@@ -74,6 +74,7 @@ export class Segment implements Indexable {
     this.database = database;
     this.disk = disk;
     this.contents = contents;
+    this.requireThrough(contents.tail.index);
     this.runBytes = Math.max(segmentBytes / RUNS_PER_SEGMENT, Math.min(segmentBytes / 2, RUN_BYTES_MIN));
     this.namespaces = new SegmentNamespaces(settings, directory, this, () => indexer?.want(this));
   }
@@ -241,11 +242,12 @@ export class Segment implements Indexable {
   }
 
   /**
-   * Reads everything in an open segment and believes only an unbroken chain
-   * that begins at the header. Throws DATA_LOSS at the first thing that is not.
+   * Reads an open segment and verifies that its records form an unbroken chain from the header. Throws DATA_LOSS if
+   * they do not. `knownEnd` is the last record known to have been written to it.
    */
-  async scan(visit: (record: LogRecord) => void): Promise<void> {
+  async scan(knownEnd: number, visit: (record: LogRecord) => void): Promise<void> {
     const contents = this.open();
+    this.requireThrough(knownEnd);
     await this.guard(() =>
       this.database.use((database) =>
         database.scan((entries) => {
@@ -274,6 +276,7 @@ export class Segment implements Indexable {
     if (this.held.length > 0) await this.write(contents.tail, []);
     await writeFooter(this.disk, this.directory, contents);
     this.contents = sealedOf(contents);
+    this.requireThrough(contents.tail.index);
     this.database.unpin();
   }
 
@@ -310,6 +313,10 @@ export class Segment implements Indexable {
   async remove(): Promise<void> {
     await this.retire();
     await removeDirectories(this.disk, this.directory);
+  }
+
+  private requireThrough(last: number): void {
+    this.database.required = { first: this.before.index + 1, last };
   }
 
   private open(): SegmentContents {

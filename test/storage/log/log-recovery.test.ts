@@ -137,7 +137,7 @@ test('a write-ahead log that is cut, deleted or flipped below the marker is DATA
     await refuses(t, flipped, undefined, `byte ${offset} flipped`);
     const cut = await copyOf(t, dir);
     await truncate(join(cut, relative), offset);
-    await refuses(t, cut, /ends with record|marker/, `cut at ${offset}`);
+    await refuses(t, cut, /ends with record|marker|log is corrupt/, `cut at ${offset}`);
   }
   const deleted = await copyOf(t, dir);
   await rm(join(deleted, relative));
