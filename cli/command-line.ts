@@ -1,36 +1,36 @@
 import { Command, CommanderError, Option } from 'commander';
 import { VERSION } from '../src/node/config/index.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
-import { foreignBytesProblem } from './foreign-bytes.js';
-import { COMMON_OPTIONS } from './options.js';
-import { EXIT, oneLine, reportError, tellError } from './output.js';
+import { foreignBytesProblem } from './io/foreign-bytes.js';
+import { COMMON_OPTIONS } from './io/options.js';
+import { EXIT, oneLine, reportError, tellError } from './io/output.js';
 
 /** Each command's module is loaded only when it is needed: starting up is most of a short command's time. */
 export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
-  serve: async () => (await import('./serve.js')).serveCommand(),
-  produce: async () => (await import('./produce.js')).produceCommand(),
-  backup: async () => (await import('./backup.js')).backupCommand(),
-  restore: async () => (await import('./restore.js')).restoreCommand(),
-  consume: async () => (await import('./consume.js')).consumeCommand(),
-  get: async () => (await import('./get.js')).getCommand(),
-  trace: async () => (await import('./trace.js')).traceCommand(),
-  export: async () => (await import('./export.js')).exportCommand(),
-  import: async () => (await import('./import.js')).importCommand(),
-  namespaces: async () => (await import('./namespaces.js')).namespacesCommand(),
-  cluster: async () => (await import('./cluster.js')).clusterCommand(),
-  inspect: async () => (await import('./inspect.js')).inspectCommand(),
-  verify: async () => (await import('./verify.js')).verifyCommand(),
-  dump: async () => (await import('./dump.js')).dumpCommand(),
-  channel: async () => (await import('./channel.js')).channelCommand(),
-  group: async () => (await import('./group.js')).groupCommand(),
-  webhook: async () => (await import('./webhook.js')).webhookCommand(),
-  stream: async () => (await import('./stream.js')).streamCommand(),
-  keygen: async () => (await import('./keygen.js')).keygenCommand(),
-  key: async () => (await import('./key.js')).keyCommand(),
-  user: async () => (await import('./user.js')).userCommand(),
-  token: async () => (await import('./token.js')).tokenCommand(),
-  context: async () => (await import('./context.js')).contextCommand(),
-  sim: async () => (await import('./sim.js')).simCommand(),
+  serve: async () => (await import('./server/serve.js')).serveCommand(),
+  produce: async () => (await import('./events/produce.js')).produceCommand(),
+  backup: async () => (await import('./data/backup.js')).backupCommand(),
+  restore: async () => (await import('./data/restore.js')).restoreCommand(),
+  consume: async () => (await import('./events/consume.js')).consumeCommand(),
+  get: async () => (await import('./events/get.js')).getCommand(),
+  trace: async () => (await import('./events/trace.js')).traceCommand(),
+  export: async () => (await import('./events/export.js')).exportCommand(),
+  import: async () => (await import('./events/import.js')).importCommand(),
+  namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
+  cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
+  inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
+  verify: async () => (await import('./data/verify.js')).verifyCommand(),
+  dump: async () => (await import('./data/dump.js')).dumpCommand(),
+  channel: async () => (await import('./streams/channel.js')).channelCommand(),
+  group: async () => (await import('./consumers/group.js')).groupCommand(),
+  webhook: async () => (await import('./consumers/webhook.js')).webhookCommand(),
+  stream: async () => (await import('./streams/stream.js')).streamCommand(),
+  keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),
+  key: async () => (await import('./auth/key.js')).keyCommand(),
+  user: async () => (await import('./auth/user.js')).userCommand(),
+  token: async () => (await import('./auth/token.js')).tokenCommand(),
+  context: async () => (await import('./cluster/context.js')).contextCommand(),
+  sim: async () => (await import('./server/sim.js')).simCommand(),
 };
 
 /** What may stand before a command's word: the common options, and what ends a command line early. */

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { runCommandLine } from './command-line.js';
-import { watchStdout } from './output.js';
+import { watchStdout } from './io/output.js';
 
 const exitCodeOf = watchStdout();
 // Where nobody reads what is said on stderr, or it can't be written, the exit code still tells; a server goes on.

@@ -19,9 +19,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { FlotillaClient } from '../src/client/index.js';
-import { Cluster } from '../test/support/cluster.js';
-import { readThrough } from '../test/support/cluster-node.js';
-import { RecordedProducers } from '../test/support/recorded-producers.js';
+import { RecordedProducers } from '../test/support/clients/recorded-producers.js';
+import { Cluster } from '../test/support/processes/cluster.js';
+import { readThrough } from '../test/support/processes/cluster-node.js';
 
 const MB = 1_000_000;
 const RESIDENT_BYTES_MAX = 600 * MB;

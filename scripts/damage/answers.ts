@@ -2,7 +2,7 @@ import { FlotillaError } from '../../src/base/index.js';
 import { compileGlob } from '../../src/event/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { readRequest } from '../../test/support/read-request.js';
+import { readRequest } from '../../test/support/fakes/read-request.js';
 
 /** An event that was acknowledged. */
 export interface KnownEvent {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cluster } from '../../test/support/cluster.js';
+import { Cluster } from '../../test/support/processes/cluster.js';
 import type { DamageCase } from './cases.js';
 import { folderAt, segmentsOf } from './node-folder.js';
 import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';

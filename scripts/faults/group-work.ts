@@ -4,7 +4,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { FlotillaClient } from '../../src/client/index.js';
-import type { Cluster } from '../../test/support/cluster.js';
+import type { Cluster } from '../../test/support/processes/cluster.js';
 import { until } from '../../test/support/until.js';
 
 const MEMBERS = 8;

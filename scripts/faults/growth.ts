@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { Cluster } from '../../test/support/cluster.js';
-import { type ClusterNode, readThrough } from '../../test/support/cluster-node.js';
-import { RecordedProducers } from '../../test/support/recorded-producers.js';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
+import { Cluster } from '../../test/support/processes/cluster.js';
+import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 
 const SIZES = [3, 5, 7, 5, 3, 1];

@@ -1,6 +1,7 @@
 /** How long clients wait for a leader that is gone, by the way in which it went. */
-import { Cluster } from '../../test/support/cluster.js';
-import { type Gaps, gapsDuring, LEADER_OUTAGES, type LeaderOutage } from '../../test/support/leader-outages.js';
+
+import { type Gaps, gapsDuring, LEADER_OUTAGES, type LeaderOutage } from '../../test/support/faults/leader-outages.js';
+import { Cluster } from '../../test/support/processes/cluster.js';
 
 const PAUSES_MS = [2_500, 5_000, 15_000];
 const OTHERS_MS = [5_000];

@@ -1,9 +1,9 @@
 /** One of five nodes is lost for good while all streams take events, and nobody does anything about it. */
 import assert from 'node:assert/strict';
 import { proto } from '../../src/wire/index.js';
-import { Cluster } from '../../test/support/cluster.js';
-import { type ClusterNode, readThrough } from '../../test/support/cluster-node.js';
-import type { RecordedProducers } from '../../test/support/recorded-producers.js';
+import type { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
+import { Cluster } from '../../test/support/processes/cluster.js';
+import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 import { PATIENCE, writeTo } from './growth.js';
 

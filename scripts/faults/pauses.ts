@@ -1,8 +1,8 @@
 /** Processes that stand still and go on, as on a machine that was suspended: they keep what they were connected to. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from '../../test/support/cluster.js';
-import { append, type ClusterNode, newEvent } from '../../test/support/cluster-node.js';
-import { RecordedProducers } from '../../test/support/recorded-producers.js';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
+import type { Cluster } from '../../test/support/processes/cluster.js';
+import { append, type ClusterNode, newEvent } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 
 const PAUSE_MS_LEAST = 2_000;

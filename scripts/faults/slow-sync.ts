@@ -8,9 +8,9 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { proto } from '../../src/wire/index.js';
-import type { Cluster } from '../../test/support/cluster.js';
-import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/cluster-node.js';
-import { RecordedProducers } from '../../test/support/recorded-producers.js';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
+import type { Cluster } from '../../test/support/processes/cluster.js';
+import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 
 /** In turn, one a round. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../src/base/index.js';
-import type { Outsider } from '../../test/support/outsider.js';
+import type { Outsider } from '../../test/support/faults/outsider.js';
 
 /** One attack on one node. Everything that it opens ends with its signal. */
 export interface Attack {

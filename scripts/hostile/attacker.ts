@@ -6,7 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import { seededRandom } from '../../src/base/index.js';
 import { pick } from '../../src/sim/draws.js';
-import { Outsider } from '../../test/support/outsider.js';
+import { Outsider } from '../../test/support/faults/outsider.js';
 import { type Attack, hold } from './attack.js';
 import { anyCalls, gzipBombs, unfinishedRequests } from './calls.js';
 import {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { proto } from '../../src/wire/index.js';
-import { readRequest } from '../../test/support/read-request.js';
+import { readRequest } from '../../test/support/fakes/read-request.js';
 import type { Attack } from './attack.js';
 
 export const FRAME = {

@@ -1,5 +1,4 @@
 import { type ActorId, LIMITS, type Member, type Seat, sameSeat } from '../base/index.js';
-import type { Clock, Logger } from '../group/index.js';
 import {
   type ClusterCommand,
   type ClusterState,
@@ -9,6 +8,7 @@ import {
   standingOf,
   successorsOf,
 } from '../machine/cluster/index.js';
+import type { Clock, Logger } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';

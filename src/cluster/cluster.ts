@@ -10,7 +10,6 @@ import {
   sameSeat,
   type Voucher,
 } from '../base/index.js';
-import type { Clock, Group } from '../group/index.js';
 import {
   type ApiKey,
   type Balancing,
@@ -27,6 +26,7 @@ import {
   type RestoredStream,
   type User,
 } from '../machine/cluster/index.js';
+import type { Clock, Group } from '../raft-group/index.js';
 
 /** The group of the cluster's own state: it is on every member. */
 export const CLUSTER_GROUP = groupId(0);

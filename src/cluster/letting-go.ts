@@ -1,6 +1,6 @@
 import { type Seat, sameSeat } from '../base/index.js';
-import type { Clock } from '../group/index.js';
 import { isJoint } from '../raft/index.js';
+import type { Clock } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
 import { isTrueInTime } from './reconciling-loop.js';

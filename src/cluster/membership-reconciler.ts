@@ -1,7 +1,7 @@
 import { type ActorId, type GroupId, LIMITS, type Seat, sameSeat } from '../base/index.js';
-import type { Clock, Logger } from '../group/index.js';
 import { type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
+import type { Clock, Logger } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';

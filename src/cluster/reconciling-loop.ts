@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
-import type { Clock, Logger, Timer } from '../group/index.js';
+import type { Clock, Logger, Timer } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 
 /** What a step has come to. `done`: there may be more to do; `later`: it waits for what nobody tells of. */

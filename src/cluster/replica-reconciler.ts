@@ -1,7 +1,7 @@
 import { FlotillaError, type GroupId, type Seat, sameSeat } from '../base/index.js';
-import type { GroupFolder } from '../group/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
+import type { GroupFolder } from '../raft-group/index.js';
 import type { Membership } from '../wire/index.js';
 import type { Cluster } from './cluster.js';
 import { CLUSTER_GROUP } from './cluster.js';

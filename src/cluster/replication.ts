@@ -1,8 +1,8 @@
 import { type ActorId, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../group/index.js';
 import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, mayName, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
+import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
 import {
   DEFAULT_GROUP,
   type HostedStream,

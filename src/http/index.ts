@@ -1,2 +1,2 @@
-export { HttpServer, type HttpServerOptions, type Readiness } from './http-server.js';
-export type { Api } from './request-handler.js';
+export { HttpServer, type HttpServerOptions, type Readiness } from './server/http-server.js';
+export type { Api } from './server/request-handler.js';

@@ -1,6 +1,6 @@
 import { LIMITS } from '../base/index.js';
 import { shorten } from '../event/index.js';
-import type { Logger } from '../group/index.js';
+import type { Logger } from '../raft-group/index.js';
 import type { OnAnswered } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
 

@@ -2,7 +2,6 @@ import { randomInt } from 'node:crypto';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present, type Seat } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication, SetAsideWatch } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type RecoveredGroup, systemClock } from '../group/index.js';
 import {
   type CatalogueEntry,
   CLUSTER_KIND,
@@ -13,6 +12,7 @@ import {
 } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
+import { type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
 import { type LevelStorage, type NodeDirectory, type SpaceGuard, setAsideFolders } from '../storage/index.js';

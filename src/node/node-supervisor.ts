@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { MACHINES, missingGroups } from '../cluster/index.js';
-import { systemClock } from '../group/index.js';
+import { systemClock } from '../raft-group/index.js';
 import {
   BallastFile,
   ballastedDisk,

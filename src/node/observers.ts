@@ -1,9 +1,9 @@
 import type { ActorId, GroupId } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import type { GroupObserver, Logger } from '../group/index.js';
 import { forwardedBatchOf, lagOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
 import type { PeerLinks } from '../peer/index.js';
+import type { GroupObserver, Logger } from '../raft-group/index.js';
 import { roleOf } from '../service/index.js';
 import type { HealingObserver, SpaceGuard } from '../storage/index.js';
 import {

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../base/index.js';
-import type { ActiveVersion, Logger } from '../group/index.js';
 import { FIRST_VERSION } from '../machine/index.js';
+import type { ActiveVersion, Logger } from '../raft-group/index.js';
 import type { VersionRange } from '../wire/index.js';
 
 /** What a node speaks with others: what its program knows, from its cluster's active version on. */

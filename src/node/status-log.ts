@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ActorId, type Caller, FlotillaError, LIMITS, unrestricted } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
 import { DEFAULT_STREAM, shorten } from '../event/index.js';
-import type { Logger } from '../group/index.js';
+import type { Logger } from '../raft-group/index.js';
 import type { Service, StatusEvent, Subscribed } from '../service/index.js';
 import type { ClusterMember } from './cluster-member.js';
 

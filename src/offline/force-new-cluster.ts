@@ -3,10 +3,10 @@ import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId, type Member } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import type { RecoveredGroup } from '../group/index.js';
 import { type CatalogueEntry, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import { isOnlyVoter } from '../raft/index.js';
+import type { RecoveredGroup } from '../raft-group/index.js';
 import {
   groupsPathOf,
   type NewClusterPlan,

@@ -11,10 +11,10 @@ import {
   term,
 } from '../base/index.js';
 import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
-import { type GroupLog, type RecoveredGroup, systemClock } from '../group/index.js';
 import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../machine/cluster/index.js';
 import type { RecordKind } from '../machine/index.js';
 import { isVoter } from '../raft/index.js';
+import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
 import { type LevelStorage, openStorage } from '../storage/index.js';

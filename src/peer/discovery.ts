@@ -1,5 +1,5 @@
 import { actorId, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
-import type { Clock, Logger, Timer } from '../group/index.js';
+import type { Clock, Logger, Timer } from '../raft-group/index.js';
 import { type ChannelSecurity, RpcClient } from '../rpc/index.js';
 import { type NodeKey, proto } from '../wire/index.js';
 import type { Introduction } from './founding.js';

@@ -1,5 +1,5 @@
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
-import type { Logger } from '../group/index.js';
+import type { Logger } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import {

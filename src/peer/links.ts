@@ -8,9 +8,9 @@ import {
   type Member,
   type Seat,
 } from '../base/index.js';
-import type { GroupsTransport, LinkState, RecordSource } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { Message } from '../raft/index.js';
+import type { GroupsTransport, LinkState, RecordSource } from '../raft-group/index.js';
 import { RpcClient } from '../rpc/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
 import {

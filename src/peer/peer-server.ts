@@ -1,7 +1,7 @@
 import { type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
 import { compileConditions } from '../event/index.js';
-import type { Logger } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
+import type { Logger } from '../raft-group/index.js';
 import type { CallContext, ChannelSecurity, DuplexStream } from '../rpc/index.js';
 import type { PeerEvents } from '../stream/index.js';
 import {

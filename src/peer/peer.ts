@@ -1,6 +1,6 @@
 import { type FlotillaError, LIMITS, type Member, present, type Seat } from '../base/index.js';
-import type { LinkState } from '../group/index.js';
 import type { Message } from '../raft/index.js';
+import type { LinkState } from '../raft-group/index.js';
 import type { Hello, LinkKind } from './hello.js';
 import { type OutboundOptions, OutboundStreams } from './outbound-streams.js';
 

@@ -1,10 +1,11 @@
 export { type Caller, unrestricted } from '../base/index.js';
-export type { AccessUseCases } from './access.js';
-export { authenticate } from './authenticate.js';
-export { authorize } from './authorize.js';
-export type { BackupUseCases, LogPart, LogRequest } from './backup.js';
-export type { CreateStreamRequest, StreamSummary } from './catalogue.js';
-export type { ChannelUseCases, NewChannel } from './channels.js';
+export type { AccessUseCases } from './auth/access.js';
+export { authenticate } from './auth/authenticate.js';
+export { authorize } from './auth/authorize.js';
+export { RateLimits } from './auth/rate-limits.js';
+export type { TokenUseCases } from './auth/tokens.js';
+export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
+export type { CopyPart, RestoreUseCases } from './backup/restore.js';
 export {
   type AskNode,
   type ClusterStatus,
@@ -13,11 +14,14 @@ export {
   type NodeRole,
   type NodeStatus,
   roleOf,
-} from './cluster.js';
-export type { EventUseCases, GetRequest, OpenedAs } from './events.js';
-export type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
-export type * from './group-member.js';
-export type * from './groups.js';
+} from './cluster/cluster.js';
+export { handOver, type MembersView, takeInMember } from './cluster/members.js';
+export type { StatusEvent } from './cluster/status-events.js';
+export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
+export type * from './consumers/group-member.js';
+export type * from './consumers/groups.js';
+export type * from './consumers/member-messages.js';
+export type * from './consumers/webhooks.js';
 export {
   type Arrival,
   type BatchContent,
@@ -25,25 +29,21 @@ export {
   firstSentAfter,
   type NewBatch,
   type Receipt,
-} from './intake.js';
-export type * from './member-messages.js';
-export { handOver, type MembersView, takeInMember } from './members.js';
-export type * from './produce-messages.js';
-export { RateLimits } from './rate-limits.js';
-export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read-request.js';
-export type { Allowance, NewAllowance } from './reading.js';
-export type { Relay } from './relayed-calls.js';
-export type { CopyPart, RestoreUseCases } from './restore.js';
+} from './produce/intake.js';
+export type * from './produce/produce-messages.js';
+export type { ChannelUseCases, NewChannel } from './read/channels.js';
+export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
+export type { Allowance, NewAllowance } from './read/reading.js';
+export type { Subscribed } from './read/subscriptions.js';
+export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
+export type { Relay } from './routing/relayed-calls.js';
 export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
-export type { StatusEvent } from './status-events.js';
+export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
+export type { EventUseCases, GetRequest, OpenedAs } from './streams/events.js';
 export type {
   NamespaceSummary,
   NamespacesRequest,
   StreamInfo,
   StreamUseCases,
-} from './stream-use-cases.js';
-export { StreamElsewhere, type Streams } from './streams.js';
-export type { Subscribed } from './subscriptions.js';
-export type { TokenUseCases } from './tokens.js';
-export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './traces.js';
-export type * from './webhooks.js';
+} from './streams/stream-use-cases.js';
+export { StreamElsewhere, type Streams } from './streams/streams.js';

@@ -1,5 +1,5 @@
-export type { PlantedBug } from './cluster.js';
+export { Violation } from './checks/violation.js';
 export { addFigures, type Figures, figureNames, noFigures } from './figures.js';
-export type { Packet } from './process.js';
 export { type Outcome, type RunOptions, runSeed, SimulationFailure, STEPS_DEFAULT } from './run-seed.js';
-export { Violation } from './violation.js';
+export type { PlantedBug } from './runtime/cluster.js';
+export type { Packet } from './runtime/process.js';

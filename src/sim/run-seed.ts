@@ -1,8 +1,8 @@
 import { messageOf } from '../base/index.js';
-import type { PlantedBug } from './cluster.js';
+import { Violation } from './checks/violation.js';
 import type { Figures } from './figures.js';
+import type { PlantedBug } from './runtime/cluster.js';
 import { Simulation } from './simulation.js';
-import { Violation } from './violation.js';
 
 export const STEPS_DEFAULT = 20_000;
 

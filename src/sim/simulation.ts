@@ -2,19 +2,19 @@ import { type ActorId, FlotillaError, type LogIndex, logIndex, type Random, seed
 import { membersOf } from '../raft/index.js';
 import type { Stream } from '../stream/index.js';
 import type { LogRecord } from '../wire/index.js';
-import { ChannelChanges } from './channel-changes.js';
-import { Clients } from './clients.js';
-import { Cluster, type PlantedBug, SETTINGS } from './cluster.js';
-import { ConditionalClients } from './conditional-clients.js';
-import { Disasters } from './disasters.js';
+import { Violation } from './checks/violation.js';
+import { Disasters } from './faults/disasters.js';
+import { Outsiders } from './faults/outsiders.js';
+import { SlowDisks } from './faults/slow-disks.js';
 import { noFigures } from './figures.js';
-import { GlobTails } from './glob-tails.js';
-import { GroupMembers } from './group-members.js';
-import { Operators } from './operators.js';
-import { Outsiders } from './outsiders.js';
-import type { SimulatedHost } from './simulated-host.js';
-import { SlowDisks } from './slow-disks.js';
-import { Violation } from './violation.js';
+import { Cluster, type PlantedBug, SETTINGS } from './runtime/cluster.js';
+import type { SimulatedHost } from './runtime/simulated-host.js';
+import { ChannelChanges } from './workloads/channel-changes.js';
+import { Clients } from './workloads/clients.js';
+import { ConditionalClients } from './workloads/conditional-clients.js';
+import { GlobTails } from './workloads/glob-tails.js';
+import { GroupMembers } from './workloads/group-members.js';
+import { Operators } from './workloads/operators.js';
 
 /**
  * What happens beside the rest draws from a source of its own: it comes and goes without another history for all

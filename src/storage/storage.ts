@@ -10,7 +10,7 @@ import {
   type RecordSource,
   Semaphore,
   type UnfinishedGroup,
-} from '../group/index.js';
+} from '../raft-group/index.js';
 import type { StreamLog, StreamStorage } from '../stream/index.js';
 import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, type Term } from '../base/index.js';
-import { trustMs } from '../group/index.js';
 import { logTimeCommand } from '../machine/stream/index.js';
+import { trustMs } from '../raft-group/index.js';
 import type { StreamOptions } from './stream-group.js';
 
 /**

@@ -1,8 +1,8 @@
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
 import type { AppendCondition, EventId, NamespaceFilter, ProducerStamp } from '../event/index.js';
-import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
+import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../raft-group/index.js';
 import type { EventJson, GatheredEvents, LogRecord, PackedBody } from '../wire/index.js';
 
 /** Committed records of a log, as a node has them. */

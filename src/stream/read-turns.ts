@@ -1,5 +1,5 @@
 import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.js';
-import type { Clock } from '../group/index.js';
+import type { Clock } from '../raft-group/index.js';
 import type { Turns } from './ports.js';
 
 /** Readers' work may take so long in each turn of the event loop … */

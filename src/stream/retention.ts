@@ -1,6 +1,6 @@
 import { counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import type { Deadline } from '../group/index.js';
 import { logBeginCommand, type StreamMachine, type StreamSettings, settingsCommand } from '../machine/stream/index.js';
+import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, type StreamOptions } from './stream-group.js';
 

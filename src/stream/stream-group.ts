@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
-import type { Clock, Deadlines, Group } from '../group/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
+import type { Clock, Deadlines, Group } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
 import type { ReadTurns } from './read-turns.js';

@@ -1,7 +1,7 @@
 import { type ActorId, FlotillaError, type GroupId, type Random } from '../base/index.js';
-import type { Clock, CommandTransport, GroupHost, OwnOptions } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
+import type { Clock, CommandTransport, GroupHost, OwnOptions } from '../raft-group/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
 import { ReadTurns } from './read-turns.js';

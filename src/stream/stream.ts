@@ -1,6 +1,5 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
 import { DEAD_LETTERS_FLAG, type Event, type NamespaceFilter, type NewEvent, NO_PRODUCER } from '../event/index.js';
-import { Arrivals } from '../group/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
@@ -21,6 +20,7 @@ import {
   type UnplacedEvents,
   type ValidationChanges,
 } from '../machine/stream/index.js';
+import { Arrivals } from '../raft-group/index.js';
 import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { BatchLine } from './batch-line.js';
 import { ConditionLookup } from './condition-lookup.js';

@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
 import { styleText } from 'node:util';
 import { type Level, type Logger as PinoLogger, pino, stdSerializers, stdTimeFunctions } from 'pino';
-import type { Logger } from '../group/index.js';
+import type { Logger } from '../raft-group/index.js';
 import { LogSink } from './log-sink.js';
 
 /** The parts of a node that log under a name of their own; `--log MODULE=LEVEL` takes these. */

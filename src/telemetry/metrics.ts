@@ -1,7 +1,7 @@
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { ACTIONS, ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
-import type { LinkState } from '../group/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
+import type { LinkState } from '../raft-group/index.js';
 import { EventLoopMonitor } from './event-loop-delay.js';
 
 export const RAFT_ROLES = ['leader', 'follower', 'candidate', 'learner'] as const;

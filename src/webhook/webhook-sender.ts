@@ -4,7 +4,7 @@ import https from 'node:https';
 import { isIP } from 'node:net';
 import { LIMITS, messageOf } from '../base/index.js';
 import { excerpt, shorten } from '../event/index.js';
-import { Semaphore } from '../group/index.js';
+import { Semaphore } from '../raft-group/index.js';
 import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/index.js';
 import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';

@@ -1,6 +1,14 @@
-export * from './batch-body.js';
-export * from './batch-events.js';
-export * from './cloud-events.js';
+export * from './batch/batch-body.js';
+export * from './batch/batch-events.js';
+export * from './batch/gathered-events.js';
+export * from './batch/last-events.js';
+export * from './batch/packed-body.js';
+export * from './batch/payload.js';
+export * from './batch/record.js';
+export * from './filter/filter.js';
+export { parsePointInTime } from './filter/point-in-time.js';
+export * from './filter/times.js';
+export * from './json/cloud-events.js';
 export {
   type EventJson,
   eventToJson,
@@ -12,23 +20,15 @@ export {
   type SentEvent,
   sentEventFromJson,
   sentEventFromValue,
-} from './event-json.js';
-export * from './event-mapping.js';
-export * from './failure.js';
-export * from './filter.js';
-export * from './gathered-events.js';
-export { repeatedKey } from './json-keys.js';
-export * from './last-events.js';
-export * from './message-schema.js';
-export * from './messages.js';
-export * from './node-key.js';
-export * from './packed-body.js';
-export * from './payload.js';
-export * from './peer-messages.js';
-export * from './plain-data.js';
-export { parsePointInTime } from './point-in-time.js';
-export * as proto from './proto.js';
-export * from './record.js';
-export * from './scan-message.js';
-export * from './times.js';
-export * from './versions.js';
+} from './json/event-json.js';
+export { repeatedKey } from './json/json-keys.js';
+export * from './peer/node-key.js';
+export * from './peer/peer-messages.js';
+export * from './peer/plain-data.js';
+export * from './peer/versions.js';
+export * from './protobuf/event-mapping.js';
+export * from './protobuf/failure.js';
+export * from './protobuf/message-schema.js';
+export * from './protobuf/messages.js';
+export * as proto from './protobuf/proto.js';
+export * from './protobuf/scan-message.js';

@@ -5,9 +5,9 @@ import { closeSync, openSync } from 'node:fs';
 import { after, before, beforeEach, test } from 'node:test';
 import { messageOf } from '../../src/base/index.js';
 import { checkPackedBody, packBody } from '../../src/wire/index.js';
-import { COMMAND, runCli, runCliWith, startCli } from '../support/cli.js';
-import { FakeLog } from '../support/fake-log.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fakes/fake-log.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
+import { COMMAND, runCli, runCliWith, startCli } from '../support/processes/cli.js';
 
 const log = new FakeLog();
 let node: FakeNode;

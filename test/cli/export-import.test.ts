@@ -18,9 +18,9 @@ import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { type EventJson, eventsOf, packBody } from '../../src/wire/index.js';
-import { runCli } from '../support/cli.js';
-import { FakeLog } from '../support/fake-log.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fakes/fake-log.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
+import { runCli } from '../support/processes/cli.js';
 
 const log = new FakeLog();
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-export-'));

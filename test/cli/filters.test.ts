@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NewEvent } from '../../src/event/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { runCli } from '../support/cli.js';
-import { FakeLog } from '../support/fake-log.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fakes/fake-log.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
+import { runCli } from '../support/processes/cli.js';
 
 test('consume and export print what all parts of a filter select', async (context) => {
   const placed = (total: number): NewEvent => ({

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Bursts } from '../../cli/heap.js';
+import { Bursts } from '../../cli/server/heap.js';
 
-const FIXTURE = fileURLToPath(new URL('../support/young-generation-fixture.ts', import.meta.url));
+const FIXTURE = fileURLToPath(new URL('../support/processes/young-generation-fixture.ts', import.meta.url));
 
 async function largestMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonly string[]): Promise<number> {
   const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, '--import', 'tsx', FIXTURE, mode]);
@@ -25,7 +25,7 @@ it('leaves the size that the process was started with', async () => {
 
 for (const halfMiB of [4, 16]) {
   it(`gives back the memory of a burst once the process is quiet, with halves of ${halfMiB} MiB`, async () => {
-    const fixture = fileURLToPath(new URL('../support/burst-fixture.ts', import.meta.url));
+    const fixture = fileURLToPath(new URL('../support/processes/burst-fixture.ts', import.meta.url));
     const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`, '--import', 'tsx'];
     const { stdout } = await promisify(execFile)(process.execPath, [...options, fixture]);
     assert.equal(stdout, '1000');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ImportedIds } from '../../cli/import.js';
+import { ImportedIds } from '../../cli/events/import.js';
 import { actorId, counter, LIMITS } from '../../src/base/index.js';
 import { type EventId, formatEventId } from '../../src/event/index.js';
 

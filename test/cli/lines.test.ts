@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { linesOf } from '../../cli/lines.js';
+import { linesOf } from '../../cli/events/lines.js';
 import { FlotillaError } from '../../src/base/index.js';
 
 async function collect(chunks: readonly Uint8Array[], maxBytes = 1000): Promise<string[]> {

@@ -9,7 +9,7 @@ import { finished } from 'node:stream/promises';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-const FIXTURE = fileURLToPath(new URL('../support/serve-fixture.ts', import.meta.url));
+const FIXTURE = fileURLToPath(new URL('../support/processes/serve-fixture.ts', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-serve-'));
 const children = new Set<ChildProcess>();
 after(() => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { simulate } from '../../cli/sim.js';
+import { simulate } from '../../cli/server/sim.js';
 import { type RunOptions, runSeed } from '../../src/sim/index.js';
 
 /** What the command prints, and how many seeds it says have failed. Odd seeds have a bug that loses every write. */

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
 import { COMMANDS, runCommandLine } from '../../cli/command-line.js';
-import { Settings } from '../../cli/options.js';
-import { runCli } from '../support/cli.js';
+import { Settings } from '../../cli/io/options.js';
+import { runCli } from '../support/processes/cli.js';
 
 const HOSTS = Array.from({ length: 65 }, (_, host) => `host${host}`).join(',');
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaClient, type FlotillaError, parseHost } from '../../src/client/index.js';
-import { clientOf, cluster, only } from '../support/fake-cluster.js';
+import { clientOf, cluster, only } from '../support/fakes/fake-cluster.js';
 
 /** Every call that a client takes; the compiler asks for a new one here. */
 type Call = Exclude<

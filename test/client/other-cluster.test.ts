@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, cluster, code } from '../support/fake-cluster.js';
+import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
 
 test('a client whose hosts are of two clusters stays with the one that it met first', async () => {
   const [ours, theirs] = [await cluster(1), await cluster(1)];

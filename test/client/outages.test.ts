@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { surviveOutages } from '../support/outages.js';
+import { surviveOutages } from '../support/faults/outages.js';
 
 /** Two of five are silences, which take more than a second each. */
 const OUTAGES = Number(process.env['OUTAGES'] ?? 100);

@@ -7,10 +7,10 @@ import { LIMITS } from '../../src/base/index.js';
 import { type Event, FlotillaClient, type FlotillaError } from '../../src/client/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { collect } from '../support/collect.js';
-import { FakeLog } from '../support/fake-log.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeLog } from '../support/fakes/fake-log.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
+import { surviveOutages } from '../support/faults/outages.js';
 import { held, untilReleased } from '../support/held.js';
-import { surviveOutages } from '../support/outages.js';
 import { until } from '../support/until.js';
 
 const cleanups: (() => Promise<void>)[] = [];

@@ -1,7 +1,7 @@
 /** Values that are neither text nor bytes are written and read by the client itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, cluster, code } from '../support/fake-cluster.js';
+import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
 
 test('a value is written as JSON, or as its content type says, and comes back the same', async () => {
   const client = clientOf((await cluster(1)).nodes);

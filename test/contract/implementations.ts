@@ -2,16 +2,16 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { actorId, type GroupId, groupId, seededRandom } from '../../src/base/index.js';
 import { MACHINES } from '../../src/cluster/index.js';
-import type { Storage } from '../../src/group/index.js';
-import { systemClock } from '../../src/group/system-clock.js';
 import { STREAM_KIND } from '../../src/machine/stream/index.js';
-import { SimulatedDisk } from '../../src/sim/disk.js';
-import { EventQueue } from '../../src/sim/time.js';
+import type { Storage } from '../../src/raft-group/index.js';
+import { systemClock } from '../../src/raft-group/time/system-clock.js';
+import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
+import { EventQueue } from '../../src/sim/runtime/time.js';
 import { type Disk, type LevelStorage, openStorage } from '../../src/storage/index.js';
 import { nodeDisk } from '../../src/storage/level/node-disk.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.js';
-import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/memory-storage.js';
+import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
 
 /** The groups that a storage under test has: empty, of actor 1 alone. */
 export const GROUPS: readonly GroupId[] = [groupId(1), groupId(2)];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { FlotillaError, type LogIndex, logIndex, term } from '../../src/base/index.js';
-import type { GroupLog, PersistRequest, Storage } from '../../src/group/index.js';
+import type { GroupLog, PersistRequest, Storage } from '../../src/raft-group/index.js';
 import { type Checkpoint, type LogRecord, tailAfter } from '../../src/wire/index.js';
 import { append, GROUP, INCARNATION, membershipOf, RecordChain, stateAfter } from '../storage/fixture.js';
 import type { StorageUnderTest } from './implementations.js';

@@ -1,9 +1,9 @@
-/** What src/group/ports.ts promises of `Storage` and `GroupLog`, of every implementation that there is. */
+/** What src/raft-group/ports.ts promises of `Storage` and `GroupLog`, of every implementation that there is. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { actorId, counter, logIndex, term } from '../../src/base/index.js';
-import type { PersistRequest } from '../../src/group/index.js';
 import { timeBound } from '../../src/machine/stream/index.js';
+import type { PersistRequest } from '../../src/raft-group/index.js';
 import { RECORD_HEADER_BYTES } from '../../src/wire/index.js';
 import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain } from '../storage/fixture.js';
 import { GROUPS, STORAGES } from './implementations.js';

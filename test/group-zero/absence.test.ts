@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { actorId, groupId } from '../../src/base/index.js';
 import type { Cluster } from '../../src/cluster/index.js';
 import { type CatalogueEntry, clusterCommand } from '../../src/machine/cluster/index.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const REPLACE_AFTER_MS = 20_000;
 const STREAMS = 4;

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster, type Speaker } from '../../src/cluster/index.js';
-import type { HostedGroup } from '../../src/group/index.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/test-cluster.js';
+import type { HostedGroup } from '../../src/raft-group/index.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
 const STREAM = groupId(1);
 const elsewhere = (actor: number): Member => ({ ...memberOf(actorId(actor)), address: `elsewhere${actor}:3000` });

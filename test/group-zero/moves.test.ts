@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
 import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
-import type { Letter } from '../../src/sim/process.js';
+import type { Letter } from '../../src/sim/runtime/process.js';
 import { packBody } from '../../src/wire/index.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
 const STREAM = groupId(2);
 const WITHIN_MS = 20_000;

@@ -14,9 +14,9 @@ import {
   seededRandom,
 } from '../../src/base/index.js';
 import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { type MembersView, removeMember, takeInMember } from '../../src/service/members.js';
-import { memberOf } from '../support/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/test-cluster.js';
+import { type MembersView, removeMember, takeInMember } from '../../src/service/cluster/members.js';
+import { memberOf } from '../support/fakes/group-parts.js';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 30);
 const STEPS = 40;

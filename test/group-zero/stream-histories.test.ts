@@ -4,9 +4,9 @@ import { type TestContext, test } from 'node:test';
 import { type ActorId, LIMITS } from '../../src/base/index.js';
 import { Replication } from '../../src/cluster/index.js';
 import { MembershipReconciler } from '../../src/cluster/membership-reconciler.js';
-import { Group } from '../../src/group/group.js';
 import { ClusterAdmission } from '../../src/machine/cluster/cluster-kind.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
+import { Group } from '../../src/raft-group/group.js';
 import { StreamHistory, smallHistory } from './stream-history.js';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 20);

@@ -1,7 +1,7 @@
 import type { ActorId, GroupId } from '../../src/base/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../../src/machine/cluster/index.js';
 import type { StreamGroup } from '../../src/stream/index.js';
-import { GROUP, type TestCluster, type TestNode } from '../support/test-cluster.js';
+import { GROUP, type TestCluster, type TestNode } from '../support/fakes/test-cluster.js';
 
 export const REPLICAS = 3;
 

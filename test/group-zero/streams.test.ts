@@ -8,8 +8,8 @@ import { actorId, FlotillaError, groupId, LIMITS, seededRandom } from '../../src
 import type { Cluster } from '../../src/cluster/index.js';
 import type { Proposed } from '../../src/machine/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 20);
 const STEPS = 40;

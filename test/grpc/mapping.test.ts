@@ -4,7 +4,7 @@ import { FlotillaError } from '../../src/base/index.js';
 import { batchFromProto, numberedFromProto } from '../../src/grpc/batch-mapping.js';
 import { partToProto, readFromProto } from '../../src/grpc/event-handlers.js';
 import { packBody, proto } from '../../src/wire/index.js';
-import { readRequest } from '../support/read-request.js';
+import { readRequest } from '../support/fakes/read-request.js';
 
 const event = (parentId = ''): proto.NewEvent => ({
   namespace: '/a',

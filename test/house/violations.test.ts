@@ -56,7 +56,10 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     'pure-imports-pure',
   ],
   'src/event/looks-up.ts': ["export { birth } from '../raft/index.js';\n", 'no-upward-import-from-src-event'],
-  'src/group/knows-storage.ts': ["export { load } from '../storage/index.js';\n", 'no-upward-import-from-src-group'],
+  'src/raft-group/knows-storage.ts': [
+    "export { load } from '../storage/index.js';\n",
+    'no-upward-import-from-src-raft-group',
+  ],
   'src/storage/knows-node.ts': [
     "import type { load } from '../node/index.js';\nexport type Load = typeof load;\n",
     'no-upward-import-from-src-storage',
@@ -87,8 +90,8 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     "import type { Head } from './head.js';\nexport interface Tail {\n  readonly head: Head | undefined;\n}\n",
     'no-circular-import',
   ],
-  'src/group/lagging.ts': ["export { lag } from './storage.js';\n", 'group-stands-alone'],
-  'test/group/lag.test.ts': ["export { lag } from '../../src/group/lagging.js';\n", 'group-stands-alone'],
+  'src/raft-group/lagging.ts': ["export { lag } from './storage.js';\n", 'group-stands-alone'],
+  'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
 test('the import rules see each planted import', async () => {
@@ -97,7 +100,7 @@ test('the import rules see each planted import', async () => {
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
     'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",
     'src/wire/head.ts': "import type { Tail } from './tail.js';\nexport interface Head {\n  readonly tail: Tail;\n}\n",
-    'src/group/storage.ts': "export { lag } from '../storage/lag.js';\n",
+    'src/raft-group/storage.ts': "export { lag } from '../storage/lag.js';\n",
     'src/storage/lag.ts': "export { lag } from '../stream/index.js';\n",
     'src/stream/index.ts': 'export const lag = 1;\n',
     'src/rpc/server.ts': 'export const serve = 1;\n',

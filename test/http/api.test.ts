@@ -14,10 +14,10 @@ import {
 } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
 import type { Api } from '../../src/http/index.js';
-import type { Schema } from '../../src/http/schema.js';
+import type { Schema } from '../../src/http/openapi/schema.js';
 import type { EventUseCases, NewBatch, ReadPart, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/http-api.js';
-import { leastOf, pathLike } from '../support/http-operations.js';
+import { HttpApis } from '../support/clients/http-api.js';
+import { leastOf, pathLike } from '../support/clients/http-operations.js';
 import { until } from '../support/until.js';
 
 const apis = new HttpApis();

@@ -7,7 +7,7 @@ import zlib, { gunzipSync, gzipSync } from 'node:zlib';
 import { actorId, counter, LIMITS } from '../../src/base/index.js';
 import type { Event, NewEvent } from '../../src/event/index.js';
 import type { EventUseCases, NewBatch, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

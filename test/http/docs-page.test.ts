@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, it } from 'node:test';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { type ErrorCode, FlotillaError } from '../../src/base/index.js';
 import type { EventUseCases } from '../../src/service/index.js';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

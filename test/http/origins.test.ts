@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { FlotillaError, unrestricted } from '../../src/base/index.js';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

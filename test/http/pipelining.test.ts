@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { EventUseCases } from '../../src/service/index.js';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 import { until } from '../support/until.js';
 
 const apis = new HttpApis();

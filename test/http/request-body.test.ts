@@ -4,8 +4,8 @@ import { PassThrough } from 'node:stream';
 import { it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
-import { BodyMemory } from '../../src/http/body-memory.js';
-import { RequestBody } from '../../src/http/request-body.js';
+import { BodyMemory } from '../../src/http/server/body-memory.js';
+import { RequestBody } from '../../src/http/server/request-body.js';
 import { ReadTurns } from '../../src/stream/index.js';
 
 const PIECE = Buffer.alloc(2 * LIMITS.httpSmallBodyBytes);

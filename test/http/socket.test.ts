@@ -8,7 +8,7 @@ import { type ClientOptions, WebSocket } from 'ws';
 import { actorId, counter, FlotillaError, unrestricted } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
 import type { EventUseCases, GroupUseCases, MemberRequest, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/http-api.js';
+import { HttpApis } from '../support/clients/http-api.js';
 import { until } from '../support/until.js';
 
 const apis = new HttpApis();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { formatAddress } from '../../src/node/config/index.js';
-import { refused, resolved } from '../support/configuration.js';
+import { refused, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: addresses', () => {
   const peers = (...list: string[]) => ({ flags: { 'actor-id': '1', 'peer-addr': list } });

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { environmentName, OPTION_NAMES, optionOf } from '../../src/node/config/index.js';
 import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.js';
-import { problems, refused, resolved } from '../support/configuration.js';
+import { problems, refused, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: defaults', () => {
   it('are those of the contract', async () => {

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, logIndex } from '../../src/base/index.js';
 import { SetAsideWatch } from '../../src/cluster/index.js';
 import { ClusterMachine } from '../../src/machine/cluster/index.js';
-import { SILENT_LOGGER } from '../support/group-parts.js';
-import { ManualClock } from '../support/manual-clock.js';
+import { SILENT_LOGGER } from '../support/fakes/group-parts.js';
+import { ManualClock } from '../support/fakes/manual-clock.js';
 
 const LOGS = { name: 'logs', group: groupId(2), incarnation: '' };
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { version as VERSION } from 'typescript';
-import { Cluster } from '../support/cluster.js';
+import { Cluster } from '../support/processes/cluster.js';
 import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 

@@ -2,8 +2,8 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { withReadyCluster } from '../support/cluster.js';
 import { followPage } from '../support/docs.js';
+import { withReadyCluster } from '../support/processes/cluster.js';
 import { packedPackage, ROOT } from './packed-package.js';
 
 const { folder, installed } = await packedPackage();

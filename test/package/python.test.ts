@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { type Cluster, withReadyCluster } from '../support/cluster.js';
 import { blocksOf } from '../support/docs.js';
+import { type Cluster, withReadyCluster } from '../support/processes/cluster.js';
 import { ROOT, run } from './packed-package.js';
 
 /** One that has grpcio and grpcio-tools; on Debian the packages python3-grpcio and python3-grpc-tools. */

@@ -5,7 +5,7 @@ import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
 import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import { NodeKey, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
-import { freePort, freePorts } from '../support/free-ports.js';
+import { freePort, freePorts } from '../support/processes/free-ports.js';
 import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 
 /** What a data directory keeps, and what a restart finds. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { AssertionFailure, FlotillaError, LIMITS, logIndex, type Member, term } from '../../src/base/index.js';
-import type { Logger } from '../../src/group/index.js';
+import type { Logger } from '../../src/raft-group/index.js';
 import {
   CLUSTER,
   GROUP,

@@ -10,9 +10,9 @@ import {
   term,
   type Voucher,
 } from '../../src/base/index.js';
-import type { LinkState, Logger } from '../../src/group/index.js';
 import { type AnswerRelayed, type BootMemory, PeerLinks } from '../../src/peer/index.js';
 import type { Message } from '../../src/raft/index.js';
+import type { LinkState, Logger } from '../../src/raft-group/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import type { PeerEvents } from '../../src/stream/index.js';
 import {
@@ -26,7 +26,7 @@ import {
   tailAfter,
   type VersionRange,
 } from '../../src/wire/index.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePorts } from '../support/processes/free-ports.js';
 
 export const GROUP = groupId(1);
 export const CLUSTER = 'c'.repeat(32);

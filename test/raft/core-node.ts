@@ -9,7 +9,6 @@ import {
   type Term,
   term,
 } from '../../src/base/index.js';
-import { SnapshotReceiver, SnapshotSender } from '../../src/group/snapshots.js';
 import {
   type Configuration,
   type DiskPressure,
@@ -26,6 +25,7 @@ import {
   type TermStart,
 } from '../../src/raft/index.js';
 import { ServerState } from '../../src/raft/server-state.js';
+import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshots.js';
 
 /** A log entry with a body that a person can read. */
 export interface LogEntry {
@@ -92,7 +92,7 @@ export function emptyDisk(): Disk {
 
 /**
  * One server as a driver sees it: the core under test, the log's bodies, and a
- * disk whose writes end when the test says so. It does what `src/group` does,
+ * disk whose writes end when the test says so. It does what `src/raft-group` does,
  * in the same order, without time, files or network.
  */
 export class CoreNode {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { readRequest } from '../support/read-request.js';
+import { readRequest } from '../support/fakes/read-request.js';
 import {
   appendRequest,
   appendResponse,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { CommandProcess } from '../support/command-process.js';
+import { CommandProcess } from '../support/processes/command-process.js';
 
 const WOKEN_CALLER = fileURLToPath(new URL('woken-caller.ts', import.meta.url));
 

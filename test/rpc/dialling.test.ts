@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { Dialling } from '../../src/rpc/dialling.js';
 import { collect } from '../support/collect.js';
-import { freePort } from '../support/free-ports.js';
+import { freePort } from '../support/processes/free-ports.js';
 
 test('a channel that dials for long while its peer is away keeps only the newest sockets', async () => {
   const port = await freePort();

@@ -7,7 +7,7 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { MESSAGE_BYTES_MAX, RpcClient } from '../../src/rpc/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
-import { readRequest } from '../support/read-request.js';
+import { readRequest } from '../support/fakes/read-request.js';
 import { appendRequest, appendResponse, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
 /** A call with bytes of the test's own choosing. */

@@ -5,7 +5,7 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { ResponseSender, UnsentResponses } from '../../src/rpc/flow-control.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { readRequest } from '../support/read-request.js';
+import { readRequest } from '../support/fakes/read-request.js';
 import { until } from '../support/until.js';
 import { readResponse, startFixture } from './rpc-fixture.js';
 

@@ -7,9 +7,9 @@ import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { freePort } from '../support/free-ports.js';
+import { LinkProxy } from '../support/faults/link-proxy.js';
 import { held, untilReleased } from '../support/held.js';
-import { LinkProxy } from '../support/link-proxy.js';
+import { freePort } from '../support/processes/free-ports.js';
 import { until } from '../support/until.js';
 import { startFixture } from './rpc-fixture.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
-import { readRequest } from '../support/read-request.js';
+import { readRequest } from '../support/fakes/read-request.js';
 import { type Fixture, readResponse, startFixture } from './rpc-fixture.js';
 
 /** A server of messages of that size, and how many it has handed to the connection: a few more than that has taken. */

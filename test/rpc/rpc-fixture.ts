@@ -2,7 +2,7 @@ import type { TestContext } from 'node:test';
 import { type Handlers, RpcClient } from '../../src/rpc/index.js';
 import { RpcServer, type RpcServerOptions } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
-import { freePort } from '../support/free-ports.js';
+import { freePort } from '../support/processes/free-ports.js';
 
 type EventService = typeof proto.EventServiceDefinition;
 type EventHandlers = Handlers<EventService>;

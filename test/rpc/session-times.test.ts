@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
-import { LinkProxy } from '../support/link-proxy.js';
+import { LinkProxy } from '../support/faults/link-proxy.js';
 import { until } from '../support/until.js';
 import { appendRequest, appendResponse, startFixture } from './rpc-fixture.js';
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { compileConditions, compileNamespaces } from '../../src/event/index.js';
-import { requireWithin } from '../../src/service/authorize.js';
+import { requireWithin } from '../../src/service/auth/authorize.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
-import { isUntouchable, serviceOfNobody } from '../support/untouchable.js';
+import { isUntouchable, serviceOfNobody } from '../support/fakes/untouchable.js';
 
 /** Every use case, a method or a field, of everything that a service consists of. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {

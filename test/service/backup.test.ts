@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
-import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup.js';
+import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
 import { unrestricted } from '../../src/service/index.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
-import { callsAlone } from '../support/calls.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { newReading } from '../support/reading.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { callsAlone } from '../support/fakes/calls.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { newReading } from '../support/fakes/reading.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const CLUSTER_ID = 'c'.repeat(32);
 

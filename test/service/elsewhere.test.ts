@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
 import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
-import { type Calls, callsOver } from '../../src/service/calls.js';
 import { type Relay, StreamElsewhere, type Streams, unrestricted } from '../../src/service/index.js';
-import type { Answering, Listing } from '../../src/service/stream-calls.js';
-import { findStream } from '../../src/service/streams.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Calls, callsOver } from '../../src/service/routing/calls.js';
+import type { Answering, Listing } from '../../src/service/routing/stream-calls.js';
+import { findStream } from '../../src/service/streams/streams.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
 
 const ORDERS = { stream: 'orders' };

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { Allowance } from '../../src/rpc/index.js';
-import { EventUseCases } from '../../src/service/events.js';
 import { unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/intake.js';
-import { Reading } from '../../src/service/reading.js';
+import { Intake } from '../../src/service/produce/intake.js';
+import { Reading } from '../../src/service/read/reading.js';
+import { EventUseCases } from '../../src/service/streams/events.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { callsAlone } from '../support/calls.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { callsAlone } from '../support/fakes/calls.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('an append that is refused is counted by its code, however it came', async (context) => {
   const cluster = new TestCluster();

@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
-import { callsOver } from '../../src/service/calls.js';
-import type { MemberStream } from '../../src/service/group-member.js';
-import { GroupUseCases } from '../../src/service/groups.js';
+import type { MemberStream } from '../../src/service/consumers/group-member.js';
+import { GroupUseCases } from '../../src/service/consumers/groups.js';
+import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/intake.js';
-import type { ParkedRequest, UnparkRequest } from '../../src/service/parked-events.js';
+import { Intake } from '../../src/service/produce/intake.js';
+import { callsOver } from '../../src/service/routing/calls.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { callsAlone } from '../support/calls.js';
-import { fateOf } from '../support/group-parts.js';
-import { newReading } from '../support/reading.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { callsAlone } from '../support/fakes/calls.js';
+import { fateOf } from '../support/fakes/group-parts.js';
+import { newReading } from '../support/fakes/reading.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const ANYBODY = unrestricted('test');
 const NAMED = { stream: '', name: 'billing' };

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
-import { type Calls, callsOver } from '../../src/service/calls.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import type { LeaderCall } from '../../src/service/leader-calls.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Calls, callsOver } from '../../src/service/routing/calls.js';
+import type { LeaderCall } from '../../src/service/routing/leader-calls.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 interface Asked {
   readonly stream: string;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { type MembersView, removeMember, requireCluster, takeInMember } from '../../src/service/members.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/test-cluster.js';
+import { type MembersView, removeMember, requireCluster, takeInMember } from '../../src/service/cluster/members.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** A founded cluster of three; the view is that of the node that leads group 0, and `other` is no leader. */
 async function viewOf(

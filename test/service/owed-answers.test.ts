@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
-import { OwedAnswers } from '../../src/service/owed-answers.js';
-import { mockedTime } from '../support/mocked-time.js';
+import { OwedAnswers } from '../../src/service/produce/owed-answers.js';
+import { mockedTime } from '../support/fakes/mocked-time.js';
 
 test('a producer that has not read one notice is sent no other', async (context) => {
   const passMs = mockedTime(context);

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
-import type { Calls } from '../../src/service/calls.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/intake.js';
-import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce-messages.js';
-import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce-session.js';
-import type { PassedOn } from '../../src/service/relayed-calls.js';
-import { StreamElsewhere } from '../../src/service/streams.js';
+import { Intake } from '../../src/service/produce/intake.js';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.js';
+import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.js';
+import type { Calls } from '../../src/service/routing/calls.js';
+import type { PassedOn } from '../../src/service/routing/relayed-calls.js';
+import { StreamElsewhere } from '../../src/service/streams/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { callsAlone } from '../support/calls.js';
-import { mockedTime } from '../support/mocked-time.js';
-import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
+import { callsAlone } from '../support/fakes/calls.js';
+import { mockedTime } from '../support/fakes/mocked-time.js';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** A producer's stream in memory: `ask` is what it sends, `answers` what it hears. */
 class FakeStream implements ProducerStream {

@@ -1,13 +1,13 @@
 import { readBatch } from '../../src/event/index.js';
-import type { ReadPart } from '../../src/service/read-request.js';
-import { planRead, type ReadRequest } from '../../src/service/read-request.js';
-import { ReadSession } from '../../src/service/read-session.js';
-import { Reader } from '../../src/service/reading.js';
-import { SharedTails } from '../../src/service/shared-tails.js';
+import type { ReadPart } from '../../src/service/read/read-request.js';
+import { planRead, type ReadRequest } from '../../src/service/read/read-request.js';
+import { ReadSession } from '../../src/service/read/read-session.js';
+import { Reader } from '../../src/service/read/reading.js';
+import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import { eventsOf, packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/reading.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { newReading } from '../support/fakes/reading.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** An event as a plain list of all of them would hold it. */
 export interface ModelEvent {

@@ -4,12 +4,12 @@ import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { counter, type ErrorCode, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../src/base/index.js';
 import { compileGlob, type Event } from '../../src/event/index.js';
-import { getEvent } from '../../src/service/events.js';
-import type { ReadRequest } from '../../src/service/read-request.js';
-import { Reader } from '../../src/service/reading.js';
+import type { ReadRequest } from '../../src/service/read/read-request.js';
+import { Reader } from '../../src/service/read/reading.js';
+import { getEvent } from '../../src/service/streams/events.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/reading.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { newReading } from '../support/fakes/reading.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
 
 const BEGIN_MS = 1_700_000_000_000;

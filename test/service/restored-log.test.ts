@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, groupId, logIndex } from '../../src/base/index.js';
-import { RestoredLog, type RestoredLogOptions } from '../../src/service/restored-log.js';
+import { RestoredLog, type RestoredLogOptions } from '../../src/service/backup/restored-log.js';
 import { batchesOf, encodeCheckpoint, type LogRecord } from '../../src/wire/index.js';
 import { StreamLog } from '../offline/backup-fixture.js';
 import { FailingDisk } from '../storage/failing-disk.js';

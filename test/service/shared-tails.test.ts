@@ -3,12 +3,12 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
 import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
-import { planRead } from '../../src/service/read-request.js';
-import { ReadSession } from '../../src/service/read-session.js';
-import { Reader } from '../../src/service/reading.js';
-import { SharedTails } from '../../src/service/shared-tails.js';
+import { planRead } from '../../src/service/read/read-request.js';
+import { ReadSession } from '../../src/service/read/read-session.js';
+import { Reader } from '../../src/service/read/reading.js';
+import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/reading.js';
+import { newReading } from '../support/fakes/reading.js';
 import { until } from '../support/until.js';
 import { streamOf } from './read-fixture.js';
 

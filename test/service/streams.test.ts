@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { requireIncarnation } from '../../src/service/streams.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { requireIncarnation } from '../../src/service/streams/streams.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('a node that hears no leader does not call another incarnation wrong: its own may be the old one', async () => {
   const cluster = new TestCluster();

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, NOBODY } from '../../src/base/index.js';
 import { ClusterKey, TokenKeys } from '../../src/security/index.js';
-import { LogIn } from '../../src/service/log-in.js';
-import { TokenUseCases } from '../../src/service/tokens.js';
+import { LogIn } from '../../src/service/auth/log-in.js';
+import { TokenUseCases } from '../../src/service/auth/tokens.js';
 
 const ANN = { name: 'ann', passwordHash: 'right', permissions: [], createdMs: 0 };
 

@@ -4,11 +4,11 @@ import { test } from 'node:test';
 import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
 import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
-import { type TraceRequest, TraceUseCases } from '../../src/service/traces.js';
+import { type TraceRequest, TraceUseCases } from '../../src/service/read/traces.js';
 import { packBody } from '../../src/wire/index.js';
-import { callsAlone } from '../support/calls.js';
-import { newReading } from '../support/reading.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { callsAlone } from '../support/fakes/calls.js';
+import { newReading } from '../support/fakes/reading.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** Parents by counter: event 1 has the first, and so on; 0 is none, and one of half a counter is of another actor. */
 async function streamOf(parents: readonly number[], type?: string): Promise<TestCluster> {

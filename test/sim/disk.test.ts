@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/base/index.js';
-import { damage } from '../../src/sim/damage.js';
-import { SimulatedDisk } from '../../src/sim/disk.js';
-import { EventQueue } from '../../src/sim/time.js';
+import { damage } from '../../src/sim/faults/damage.js';
+import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
+import { EventQueue } from '../../src/sim/runtime/time.js';
 
 /** A disk whose operations end when the test waits for them. */
 function newDisk(seed = 1): { disk: SimulatedDisk; done: <Result>(operation: Promise<Result>) => Promise<Result> } {

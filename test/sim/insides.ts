@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
 import { type ActorId, type LogIndex, logIndex, type Term } from '../../src/base/index.js';
-import { AdmissionQueue } from '../../src/group/admission-queue.js';
-import type { GroupParts } from '../../src/group/group-parts.js';
-import { Proposer } from '../../src/group/proposer.js';
 import type { Admission } from '../../src/machine/index.js';
 import { STREAM_KIND, type StreamCommand, type StreamMachine } from '../../src/machine/stream/index.js';
 import {
@@ -16,7 +13,10 @@ import {
 import { appendConfiguration } from '../../src/raft/leader.js';
 import { isQuorum } from '../../src/raft/quorum.js';
 import { ServerState } from '../../src/raft/server-state.js';
-import { HostClock } from '../../src/sim/time.js';
+import type { GroupParts } from '../../src/raft-group/group-parts.js';
+import { AdmissionQueue } from '../../src/raft-group/requests/admission-queue.js';
+import { Proposer } from '../../src/raft-group/requests/proposer.js';
+import { HostClock } from '../../src/sim/runtime/time.js';
 import { TwoSlotFile } from '../../src/storage/disk/two-slot-file.js';
 import { GroupStore } from '../../src/storage/log/group-store.js';
 import type { GroupWrite } from '../../src/storage/log/write-queue.js';

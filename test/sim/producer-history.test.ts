@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS } from '../../src/base/index.js';
 import { UNNAMED_EPOCH } from '../../src/machine/stream/index.js';
-import { ProducerHistory } from '../../src/sim/producer-history.js';
-import { Violation } from '../../src/sim/violation.js';
+import { ProducerHistory } from '../../src/sim/checks/producer-history.js';
+import { Violation } from '../../src/sim/checks/violation.js';
 
 test('a stream may forget a batch only where it is older than those that it has to remember', () => {
   const history = new ProducerHistory();

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
-import type { NewGroup } from '../../src/group/index.js';
+import type { NewGroup } from '../../src/raft-group/index.js';
 import { FailingDisk } from './failing-disk.js';
 import {
   append,

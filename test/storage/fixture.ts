@@ -13,10 +13,10 @@ import {
   term,
 } from '../../src/base/index.js';
 import { MACHINES } from '../../src/cluster/index.js';
-import type { PersistRequest } from '../../src/group/index.js';
-import { systemClock } from '../../src/group/system-clock.js';
 import type { RecordKind } from '../../src/machine/index.js';
 import { StreamMachine } from '../../src/machine/stream/index.js';
+import type { PersistRequest } from '../../src/raft-group/index.js';
+import { systemClock } from '../../src/raft-group/time/system-clock.js';
 import type { Disk } from '../../src/storage/disk/disk.js';
 import {
   type LevelStorage,

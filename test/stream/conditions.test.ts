@@ -5,8 +5,8 @@ import { actorId, counter, logIndex } from '../../src/base/index.js';
 import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.js';
 import type { BatchTerms } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 type Told = Fate<{ firstCounter: number }>;
 

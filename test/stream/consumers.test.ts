@@ -5,8 +5,8 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import type { GroupSettings } from '../../src/machine/stream/index.js';
 import type { Delivery, Seat } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { GROUP_SETTINGS } from '../support/consumer-group.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const MiB = 2 ** 20;
 const NOTHING = { acknowledged: [], refused: [], extended: [] };

@@ -6,8 +6,8 @@ import type { ProducerStamp } from '../../src/event/index.js';
 import type { ValidationChanges } from '../../src/machine/stream/index.js';
 import type { OpenedProducer } from '../../src/stream/index.js';
 import { batchesOf, openStoredBatch, packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const ORDER = '{"type":"object","required":["total"],"properties":{"total":{"minimum":0}}}';
 const body = (namespace: string, data: string, contentType?: string) =>

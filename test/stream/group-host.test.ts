@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.js';
 import { STREAM_KIND } from '../../src/machine/stream/index.js';
-import { fateOf, Observed } from '../support/group-parts.js';
-import { emptyGroupDisk } from '../support/memory-storage.js';
-import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/test-cluster.js';
+import { fateOf, Observed } from '../support/fakes/group-parts.js';
+import { emptyGroupDisk } from '../support/fakes/memory-storage.js';
+import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/fakes/test-cluster.js';
 
 const GROUPS = 20;
 

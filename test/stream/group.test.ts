@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS, logIndex } from '../../src/base/index.js';
-import { fateOf } from '../support/group-parts.js';
-import { batch, GROUP, TestCluster } from '../support/test-cluster.js';
+import { fateOf } from '../support/fakes/group-parts.js';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
   const cluster = new TestCluster({ founders: actors });

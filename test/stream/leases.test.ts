@@ -5,7 +5,7 @@ import { Lanes } from '../../src/stream/consumers/lanes.js';
 import { Leases } from '../../src/stream/consumers/leases.js';
 import type { Member } from '../../src/stream/consumers/member.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
-import { openEvent } from '../support/consumer-group.js';
+import { openEvent } from '../support/fakes/consumer-group.js';
 
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { Heard, Listener, Stream } from '../../src/stream/index.js';
 import { compileFilter, packBody } from '../../src/wire/index.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
 /** So many batches of two such events are kept. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError } from '../../src/base/index.js';
-import { fateOf, memberOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const voter = (actor: number) => ({ actor: actorId(actor), to: 'voter' }) as const;
 const learner = (actor: number) => ({ actor: actorId(actor), to: 'learner' }) as const;

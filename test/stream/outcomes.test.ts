@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, term } from '../../src/base/index.js';
 import type { Proposed } from '../../src/machine/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

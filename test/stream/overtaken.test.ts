@@ -10,14 +10,14 @@ import {
   type EventId,
   formatEventId,
 } from '../../src/event/index.js';
-import { eventAt, startPosition } from '../../src/service/read-position.js';
+import { eventAt, startPosition } from '../../src/service/read/read-position.js';
 import { Feed } from '../../src/stream/consumers/feed.js';
 import { GroupShare } from '../../src/stream/consumers/group-memory.js';
 import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { readWith } from '../service/read-fixture.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const data = new Uint8Array(0);
 const idOf = (place: number): EventId => ({ counter: counter(place), actor: actorId(1) });

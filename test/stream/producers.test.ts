@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { LIMITS, logIndex } from '../../src/base/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
 import type { OpenedProducer } from '../../src/stream/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

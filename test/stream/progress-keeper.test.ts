@@ -5,7 +5,7 @@ import { decodeProgress, type GroupProgress, type Progress } from '../../src/mac
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { ProgressKeeper } from '../../src/stream/consumers/progress-keeper.js';
 import { packBody } from '../../src/wire/index.js';
-import { groupAt, openEvent } from '../support/consumer-group.js';
+import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
 
 test('what could not be written down stays open: the group does not go past it', async () => {
   const written: GroupProgress[] = [];

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, type LogIndex, logIndex } from '../../src/base/index.js';
-import { ReadIndexes } from '../../src/group/read-indexes.js';
-import { IndexWaiters, RoleWaiters } from '../../src/group/waiters.js';
+import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.js';
+import { IndexWaiters, RoleWaiters } from '../../src/raft-group/requests/waiters.js';
 import { batchesOf, eventsOf, packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { batch, SETTINGS, TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { ManualClock } from '../support/fakes/manual-clock.js';
+import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

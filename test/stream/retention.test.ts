@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_BOUND, type SettingsChanges } from '../../src/machine/stream/index.js';
-import { fateOf } from '../support/group-parts.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { fateOf } from '../support/fakes/group-parts.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** Node 1 leads, and all have ten events, one a record. */
 async function filled(settings?: SettingsChanges): Promise<TestCluster> {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
-import { fateOf } from '../support/group-parts.js';
-import { batch, SETTINGS, TestCluster } from '../support/test-cluster.js';
+import { fateOf } from '../support/fakes/group-parts.js';
+import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
 
 const { electionTimeoutMs } = SETTINGS;
 /** The next leader is there after so long: a time-out, a quarter more at random, and what a step of the test adds. */

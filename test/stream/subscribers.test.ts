@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { type ChannelChange, channelCommand } from '../../src/machine/stream/index.js';
-import { type Fate, fateOf } from '../support/group-parts.js';
-import { TestCluster } from '../support/test-cluster.js';
+import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const FILTER = { globs: ['/a'], exclude: [], types: [], where: [], ignoreCase: false };
 const CREATE: ChannelChange = { action: 'create', name: 'a', filter: FILTER };

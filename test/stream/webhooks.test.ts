@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
 import type { WebhookAnswer, WebhookTransport } from '../../src/stream/index.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../support/consumer-group.js';
-import { batch, TestCluster } from '../support/test-cluster.js';
+import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
+import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 interface Sent {
   /** Counter of the event. */

@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { ClusterNode } from './cluster-node.js';
-import { CommandProcess, ROOT } from './command-process.js';
+import type { ClusterNode } from './processes/cluster-node.js';
+import { CommandProcess, ROOT } from './processes/command-process.js';
 
 /** A block of code on a page. */
 export interface Block {

@@ -7,7 +7,7 @@ import type { Webhook } from '../../src/machine/stream/index.js';
 import type { WebhookAnswer } from '../../src/stream/index.js';
 import { AddressGuard, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
 import type { EventJson } from '../../src/wire/index.js';
-import { Receiver, verified } from '../support/receiver.js';
+import { Receiver, verified } from '../support/clients/receiver.js';
 import { until } from '../support/until.js';
 
 const SECRET = newSecret();

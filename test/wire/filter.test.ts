@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { actorId, counter, finish } from '../../src/base/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
+import { matchesLike, parseLike } from '../../src/wire/filter/like.js';
 import { compileFilter, type FilterTerms } from '../../src/wire/index.js';
-import { matchesLike, parseLike } from '../../src/wire/like.js';
 
 const EVENT: Event = {
   id: { counter: counter(7), actor: actorId(1) },

@@ -27,7 +27,7 @@ export interface StreamSettings {
   readonly maxEvents?: number;
   /** Bytes of the log's records that hold events, as stored. */
   readonly maxBytes?: number;
-  /** Age by log time, see src/wire/record.ts. */
+  /** Age by log time, see src/wire/batch/record.ts. */
   readonly maxAgeMs?: number;
 }
 

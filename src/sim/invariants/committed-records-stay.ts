@@ -1,8 +1,8 @@
 import type { ActorId, Term } from '../../base/index.js';
 import { isQuorum } from '../../raft/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import type { ObservedReplica } from '../observed-replica.js';
-import { Violation } from '../violation.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /** The one history of all committed records, as it comes about. The record of index i stands at i - 1. */

@@ -1,4 +1,4 @@
-import type { StoredMachine } from '../../group/index.js';
+import type { StoredMachine } from '../../raft-group/index.js';
 import { type CommittedHistory, committedRecordsStay } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
 import { keptEventsStay } from './kept-events-stay.js';

@@ -1,6 +1,6 @@
 import type { ActorId } from '../../base/index.js';
-import type { ObservedReplica } from '../observed-replica.js';
-import type { Packet } from '../process.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import type { Packet } from '../runtime/process.js';
 
 /** Something that must hold at every step. It is told what happens, and throws a Violation. */
 export interface Invariant {

@@ -1,5 +1,5 @@
-import type { ObservedReplica } from '../observed-replica.js';
-import { Violation } from '../violation.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**

@@ -1,5 +1,5 @@
 import type { ActorId, LogIndex, Term } from '../../base/index.js';
-import { Violation } from '../violation.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /** What a leader knows a member to hold never shrinks within its term, as long as that stays a member. */

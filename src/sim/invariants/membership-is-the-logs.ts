@@ -1,7 +1,7 @@
 import type { ActorId } from '../../base/index.js';
 import { decodeMembership } from '../../wire/index.js';
-import type { ObservedReplica } from '../observed-replica.js';
-import { Violation } from '../violation.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**

@@ -1,4 +1,4 @@
-import { Violation } from '../violation.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**

@@ -1,5 +1,5 @@
 import type { ActorId, Term } from '../../base/index.js';
-import { Violation } from '../violation.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**

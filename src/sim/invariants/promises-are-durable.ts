@@ -1,4 +1,4 @@
-import { Violation } from '../violation.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /** No message leaves that speaks of a term, a vote or a record which a crash could undo (section 3.8). */

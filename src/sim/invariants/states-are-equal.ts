@@ -1,7 +1,7 @@
 import type { ActorId } from '../../base/index.js';
-import type { StoredMachine } from '../../group/index.js';
-import type { ObservedReplica } from '../observed-replica.js';
-import { Violation } from '../violation.js';
+import type { StoredMachine } from '../../raft-group/index.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
 import type { CommittedHistory } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
 

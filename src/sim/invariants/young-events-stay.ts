@@ -1,8 +1,8 @@
 import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../machine/stream/index.js';
 import type { Configuration } from '../../raft/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import type { ObservedReplica } from '../observed-replica.js';
-import { Violation } from '../violation.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**

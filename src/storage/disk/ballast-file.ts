@@ -1,7 +1,7 @@
 import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore } from '../../group/index.js';
+import { Semaphore } from '../../raft-group/index.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
 
 /*

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore } from '../../group/index.js';
+import { Semaphore } from '../../raft-group/index.js';
 import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 import { requireLosslessRecovery } from './recovery-check.js';

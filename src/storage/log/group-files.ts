@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
-import type { NewGroup } from '../../group/index.js';
+import type { NewGroup } from '../../raft-group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
 import type { NodeIdentity } from '../directory/index.js';
 import { isRemoved, TwoSlotFile } from '../disk/index.js';

@@ -1,6 +1,6 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { RecoveredGroup } from '../../group/index.js';
+import type { RecoveredGroup } from '../../raft-group/index.js';
 import {
   type GlobSearch,
   type Lineage,

@@ -1,5 +1,5 @@
 import { type GroupId, LIMITS } from '../../base/index.js';
-import type { Timer } from '../../group/index.js';
+import type { Timer } from '../../raft-group/index.js';
 import type { GroupStore } from './group-store.js';
 import {
   JOURNAL_NAMES,

@@ -1,5 +1,5 @@
 import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
-import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../group/index.js';
+import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import type { Checkpoint } from '../../wire/index.js';
 import { unlessDamaged } from '../disk/index.js';
 import { type CheckpointPlace, originOf, readCheckpoint, writeCheckpoint } from '../segment/index.js';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/index.js';
-import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../group/index.js';
 import type { TermStart } from '../../raft/index.js';
+import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.js';
 import { type IndexedMembership, isSamePlace, type LogPlace, type LogTail } from '../../wire/index.js';
 import { type Disk, isRemoved, removeDirectories, unlessDamaged } from '../disk/index.js';
 import {

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import type { Timer } from '../../group/index.js';
+import type { Timer } from '../../raft-group/index.js';
 import type { TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 

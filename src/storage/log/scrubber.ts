@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { Clock, Timer } from '../../group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import type { HealingObserver } from '../segment/index.js';
 import type { SegmentedLog } from './segmented-log.js';
 

@@ -1,6 +1,6 @@
 import { BoundedQueue, type GroupId, LIMITS, type LogIndex } from '../../base/index.js';
-import type { IndexedState, PersistRequest } from '../../group/index.js';
 import type { HardState } from '../../raft/index.js';
+import type { IndexedState, PersistRequest } from '../../raft-group/index.js';
 import type { Checkpoint, LogRecord } from '../../wire/index.js';
 
 /** A call of persist that waits. */

@@ -1,5 +1,5 @@
 import { assert, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
-import type { PersistRequest } from '../../group/index.js';
+import type { PersistRequest } from '../../raft-group/index.js';
 import type { WriteBuffers } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
 import { Journal, type JournalOptions, type StoreWrite } from './journal.js';

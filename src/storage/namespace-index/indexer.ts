@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
-import type { Clock, Timer } from '../../group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import { isDiskFull } from '../disk/index.js';
 
 /** The event loop is held this long at a time … */

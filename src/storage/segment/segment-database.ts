@@ -1,5 +1,5 @@
 import { type ByteBudget, FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
-import type { Clock, MachineKinds, RecordSource, Timer } from '../../group/index.js';
+import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.js';
 import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase, IndexRange } from '../disk/index.js';
 import type { NamespaceIndexer } from '../namespace-index/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';

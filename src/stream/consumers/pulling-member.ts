@@ -1,5 +1,5 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
-import type { Clock, Timer } from '../../group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import type { Delivery, MemberPort, Seat, Settlement } from './member.js';
 
 export interface PullTerms {

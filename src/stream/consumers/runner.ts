@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, LIMITS, present, type Term, toFlotillaError } from '../../base/index.js';
-import type { Clock, Timer } from '../../group/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import type { Fed } from './feed.js';
 import type { GroupShare } from './group-memory.js';
 import { Lanes } from './lanes.js';

@@ -1,6 +1,6 @@
 import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.js';
-import type { Clock } from '../../group/index.js';
 import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
 import { eventToJson } from '../../wire/index.js';
 import type { WebhookRequest, WebhookTransport } from '../ports.js';
 import type { Consumers } from './consumers.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
-import { clientOf, cluster, only } from '../../support/fake-cluster.js';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 
 const TIMEOUT_MS = 8000;
 const LEFT_MS = 5;

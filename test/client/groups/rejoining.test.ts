@@ -5,7 +5,7 @@ import { FlotillaClient } from '../../../src/client/index.js';
 import type { Handlers } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import { proto } from '../../../src/wire/index.js';
-import { freePorts } from '../../support/free-ports.js';
+import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 const GROUP: proto.Group = {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { clientOf, cluster, code, only } from '../../support/fake-cluster.js';
-import type { Verdict } from '../../support/fake-node.js';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
+import type { Verdict } from '../../support/fakes/fake-node.js';
 
 test('a producer registers with its first batch, and says how long ago that was when it sends it again', async () => {
   const { nodes } = await cluster(1);

@@ -4,8 +4,8 @@ import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { openBody } from '../../../src/wire/index.js';
-import { clientOf, cluster, code, only } from '../../support/fake-cluster.js';
-import type { Verdict } from '../../support/fake-node.js';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
+import type { Verdict } from '../../support/fakes/fake-node.js';
 import { until } from '../../support/until.js';
 
 test('produce resolves with a receipt of the id, the entry and the incarnation', async () => {

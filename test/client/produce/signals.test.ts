@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { clientOf, cluster, code, only } from '../../support/fake-cluster.js';
-import type { Verdict } from '../../support/fake-node.js';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
+import type { Verdict } from '../../support/fakes/fake-node.js';
 
 test('what was sent is unknown; the others of its batch, and what comes behind, have their receipts', async () => {
   const { nodes, log } = await cluster(1);

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../../../src/base/index.js';
-import { clientOf, cluster, only } from '../../support/fake-cluster.js';
-import type { FakeNode, Verdict } from '../../support/fake-node.js';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+import type { FakeNode, Verdict } from '../../support/fakes/fake-node.js';
 
 const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
 import { packBody } from '../../../src/wire/index.js';
-import { clientOf, cluster, only } from '../../support/fake-cluster.js';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 import { until } from '../../support/until.js';
 
 const EVENT = packBody([{ namespace: '/a', data: Buffer.from('1') }]);

@@ -5,8 +5,8 @@ import { FlotillaError } from '../../../src/base/index.js';
 import type { Event, ReadOptions, ReadStarted } from '../../../src/client/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { packBody } from '../../../src/wire/index.js';
-import { clientOf, cluster, code } from '../../support/fake-cluster.js';
-import { FakeLog } from '../../support/fake-log.js';
+import { clientOf, cluster, code } from '../../support/fakes/fake-cluster.js';
+import { FakeLog } from '../../support/fakes/fake-log.js';
 
 /** Batches of `sizes` events with the data 1, 2, 3 …, alternately in /even and /odd. */
 function filledLog(...sizes: number[]): FakeLog {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { defineEvents, type FlotillaError } from '../../../src/client/index.js';
-import { clientOf, cluster } from '../../support/fake-cluster.js';
+import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
 import { shop } from './shop.js';
 
 const refusal = (code: string, message: RegExp) => (error: FlotillaError) => {

@@ -10,7 +10,7 @@ import {
   joined,
   without,
 } from '../../../src/machine/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/consumer-group.js';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 
 const nothing = {
   group: 'a',

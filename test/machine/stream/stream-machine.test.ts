@@ -24,7 +24,7 @@ import {
   StreamMachine,
   settingsCommand,
 } from '../../../src/machine/stream/index.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../../support/consumer-group.js';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
 
 type Step = Pick<CommittedRecord, 'kind' | 'eventCount' | 'payload'>;
 

@@ -8,7 +8,7 @@ import type { Disk } from '../../../src/storage/disk/disk.js';
 import { BallastFile, ballastedDisk } from '../../../src/storage/index.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { OpenDatabaseCache, SegmentDatabase, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/fakes/manual-clock.js';
 import { scratchDirectory } from '../fixture.js';
 
 const MiB = 2 ** 20;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { BallastFile, SpaceGuard } from '../../../src/storage/index.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/fakes/manual-clock.js';
 import { until } from '../../support/until.js';
 import { scratchDirectory } from '../fixture.js';
 

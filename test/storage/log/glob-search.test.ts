@@ -10,7 +10,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { actorId, logIndex, term } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
 import { compileGlob } from '../../../src/event/index.js';
-import { systemClock } from '../../../src/group/system-clock.js';
+import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
 import { namespacesPath } from '../../../src/storage/namespace-index/index.js';
 import { segmentName } from '../../../src/storage/segment/segment-files.js';

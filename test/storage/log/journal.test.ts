@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
-import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/disk-tree.js';
+import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/runtime/disk-tree.js';
 import { JournalFile } from '../../../src/storage/log/journal-file.js';
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';

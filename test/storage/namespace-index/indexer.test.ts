@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { NamespaceIndexer, Pace } from '../../../src/storage/namespace-index/index.js';
-import { fateOf } from '../../support/group-parts.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { fateOf } from '../../support/fakes/group-parts.js';
+import { ManualClock } from '../../support/fakes/manual-clock.js';
 
 /** An indexer on a disk that has space or not, and a segment that says how often its index was begun. */
 function indexing(t: TestContext, ensureIndex: (pace: Pace) => Promise<void> = async () => undefined) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { systemClock } from '../../../src/group/system-clock.js';
+import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { type Closeable, OpenDatabaseCache } from '../../../src/storage/segment/segment-database.js';
 
 class Fake implements Closeable {

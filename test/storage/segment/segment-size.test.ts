@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { groupId, seededRandom } from '../../../src/base/index.js';
-import { SimulatedDatabase } from '../../../src/sim/disk-database.js';
-import { SimulatedDirectory } from '../../../src/sim/disk-tree.js';
+import { SimulatedDatabase } from '../../../src/sim/runtime/disk-database.js';
+import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { RecordChain } from '../fixture.js';
 import { SimulatedNode } from '../log/simulated-node.js';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ByteBudget, FlotillaError, logIndex } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
-import { systemClock } from '../../../src/group/system-clock.js';
+import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { Pace } from '../../../src/storage/namespace-index/index.js';
 import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';

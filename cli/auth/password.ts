@@ -1,0 +1,51 @@
+import { createInterface } from 'node:readline/promises';
+import { Writable } from 'node:stream';
+import { LIMITS } from '../../src/base/index.js';
+import { linesOf, standardInput } from '../events/lines.js';
+import type { Settings } from '../io/options.js';
+
+export const PASSWORD_HELP = `The password is asked for, or else the first line of standard input; others on the
+machine see --password in the list of processes, and not the variable
+FLOTILLA_CLIENT_PASSWORD.`;
+
+/** What a terminal asks for, by the option that would say it. */
+const PROMPTS = { password: 'Password', 'new-password': 'New password' } as const;
+
+type PasswordOption = keyof typeof PROMPTS;
+
+/** A password, which no terminal shows. */
+export async function passwordOf(settings: Settings): Promise<string> {
+  const [password = ''] = await passwordsOf(settings, 'password');
+  return password;
+}
+
+/** The same for several, each a line of standard input where nothing else says it. */
+export async function passwordsOf(settings: Settings, ...options: readonly PasswordOption[]): Promise<string[]> {
+  const lines = linesOfInput();
+  const passwords: string[] = [];
+  for (const option of options) {
+    const given = settings.text(option) ?? (process.stdin.isTTY ? await askFor(PROMPTS[option]) : undefined);
+    const password = given ?? (await lines.next()).value;
+    passwords.push(password ?? settings.missing(option, ', and standard input has none'));
+  }
+  await lines.return(undefined);
+  return passwords;
+}
+
+async function* linesOfInput(): AsyncGenerator<string, undefined> {
+  for await (const lines of linesOf(standardInput(), 4 * LIMITS.passwordLength))
+    for (const line of lines) yield Buffer.from(line).toString();
+  return undefined;
+}
+
+async function askFor(prompt: string): Promise<string> {
+  process.stderr.write(`${prompt}: `);
+  const unseen = new Writable({ write: (_, __, done) => done() });
+  const terminal = createInterface({ input: process.stdin, output: unseen, terminal: true });
+  try {
+    return await terminal.question('');
+  } finally {
+    terminal.close();
+    process.stderr.write('\n');
+  }
+}

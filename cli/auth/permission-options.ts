@@ -1,0 +1,100 @@
+import type { Command } from 'commander';
+import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../../src/base/index.js';
+import type { AccountInfo, Permission } from '../../src/client/index.js';
+import { checkAccountName } from '../../src/event/index.js';
+import { collect } from '../command-word.js';
+import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
+import { printResult, tableOf, warn } from '../io/output.js';
+
+export const PERMISSION_HELP = `Actions are append, read, consume (groups and channels), manage (streams, groups
+and channels), admin (everything about the cluster) and monitor (status, metrics).
+Roles are producer (append), consumer (read, consume), monitor, and admin (all).`;
+
+export function addPermissionOptions(command: Command): Command {
+  const streams = new Set<string>();
+  return command
+    .on('option:stream', (stream: string) => {
+      if (streams.add(stream).size > 1) new Settings(command).refuse('stream', 'repeat --on to allow several streams');
+    })
+    .option('--allow <actions>', 'a comma list of actions and roles')
+    .option('--on <stream>', 'only in this stream; repeatable (default: --stream, or all)', collect)
+    .option('-n, --namespace <glob>', 'only with these namespaces; repeatable (default: all)', collect);
+}
+
+export const RATE_LIMIT_HELP = `A rate limit is a kind of call (an action), and how many there may be in a second, a
+minute or an hour: append=100/s (events), read=600/m (calls). Each node counts for
+itself. It holds in place of what --rate-limit of the nodes says of that kind.`;
+
+export function addRateLimitOption(command: Command): Command {
+  return command.option('--rate-limit <limits>', 'what it may do in a time, such as append=100/s; repeatable', collect);
+}
+
+export function rateLimitsOf(settings: Settings): readonly string[] {
+  const given = settings.list('rate-limit') ?? [];
+  settings.checked('rate-limit', () => parseRateLimits(given));
+  return given;
+}
+
+export function permissionOf(settings: Settings): Permission {
+  if (!settings.isGiven('allow')) settings.missing('allow');
+  return {
+    actions: actionsOf(settings),
+    streams: streamsOf(settings),
+    namespaces: settings.list('namespace') ?? [],
+  };
+}
+
+/** A stream from the environment or a context is a default for reads and writes, and does not limit a permission. */
+function streamsOf(settings: Settings): readonly string[] {
+  const on = settings.list('on');
+  if (!settings.isGiven('stream')) return on ?? [];
+  const stream = streamOf(settings);
+  if (!settings.isFlagGiven('stream')) {
+    if (on === undefined) warn(`the permission covers all streams; add --on ${stream} to limit it`);
+    return on ?? [];
+  }
+  if (on === undefined || !settings.isFlagGiven('on')) return [stream];
+  if (!on.includes(stream)) warn(`--on overrides --stream; the permission does not cover "${stream}"`);
+  return on;
+}
+
+function actionsOf(settings: Settings): Action[] {
+  const words = (settings.text('allow') ?? '').split(',').map((word) => word.trim());
+  const unknown = words.find((word) => !ACTIONS_AND_ROLES.some((each) => each === word));
+  if (unknown !== undefined) settings.refuse('allow', `${JSON.stringify(unknown)} is neither an action nor a role`);
+  return actionsIn(words);
+}
+
+/** The settings of a command that names an API key or a user. */
+export function settingsFor(command: Command, name: string): Settings {
+  const settings = new Settings(command);
+  settings.checkedArgument('name', () => checkAccountName(name, 'name'));
+  return settings;
+}
+
+export function showCommand(kind: 'key' | 'user'): Command {
+  const help = `Example:\n  $ flotilla ${kind} show NAME --cluster-key cluster.key`;
+  const command = clientCommand('show', `print what a ${kind} may do`, help).argument('<name>', `the ${kind}`);
+  return command.option('--json', 'print one object').action(async (name: string) => {
+    const settings = settingsFor(command, name);
+    const account = await withReader(settings, ({ access }) => access[kind](name));
+    await printResult(settings.flag('json') ? account : accountTable([account]));
+  });
+}
+
+/** API keys or users, one a line. */
+export function accountTable(accounts: readonly AccountInfo[]): string {
+  const rows = accounts.map(({ name, createdMs, permissions, rateLimits }) => [
+    name,
+    new Date(createdMs).toISOString(),
+    permissions.map(wordsOf).join('; '),
+    rateLimits.join(', '),
+  ]);
+  return tableOf([['NAME', 'MADE', 'MAY', 'RATE LIMITS'], ...rows]);
+}
+
+function wordsOf({ actions, streams, namespaces }: Permission): string {
+  const on = streams.length === 0 ? [] : [`in ${streams.join(', ')}`];
+  const only = namespaces.length === 0 ? [] : [`with ${namespaces.join(', ')}`];
+  return [actions.join(', '), ...on, ...only].join(' ');
+}

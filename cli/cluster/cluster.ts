@@ -1,0 +1,215 @@
+import { Command } from 'commander';
+import { LIMITS } from '../../src/base/index.js';
+import type { NodeStatus } from '../../src/client/index.js';
+import { collect } from '../command-word.js';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { alignedLines, note, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
+import { caCommand } from './cluster-ca.js';
+import { recoverCommand } from './cluster-recover.js';
+
+/** `flotilla cluster …`: the members, and changes of them. */
+export function clusterCommand(): Command {
+  return new Command('cluster')
+    .description('look at the cluster, and change its members')
+    .addCommand(statusCommand())
+    .addCommand(formCommand())
+    .addCommand(removeCommand())
+    .addCommand(transferCommand())
+    .addCommand(drainCommand())
+    .addCommand(balanceCommand())
+    .addCommand(recoverCommand())
+    .addCommand(caCommand());
+}
+
+const FORM_HELP = `Nodes that are started with --peer-addr for the first time wait until all of them
+have met. Where one will not come, tell any of those that wait. Refused where the
+cluster has formed already, and where those who are there are not more than those
+who are not: these might form a cluster of their own. Who comes later joins the
+cluster like any new node.
+
+Examples:
+  $ flotilla cluster form --without node3:3000
+  $ flotilla cluster form -H node1 -p 3000 --without node3:3000`;
+
+function formCommand(): Command {
+  const command = clientCommand('form', 'form the cluster without founders that do not come', FORM_HELP).option(
+    '--without <address>',
+    'HOST:PORT to wait for no longer, as /readyz and the log of a waiting node name it; repeatable',
+    collect,
+  );
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const without = settings.list('without') ?? settings.missing('without');
+    const voters = await withClient(settings, (client) =>
+      withProgress('waiting for the others to form the cluster', () => client.formCluster(without)),
+    );
+    await printResult(`the cluster has formed; voters: ${voters.join(', ')}\n`);
+  });
+}
+
+const REMOVE_HELP = `Refused where too few of the others could be reached to go on. What was removed
+can't come back with its data directory; a new, empty one may use its actor id.
+
+Examples:
+  $ flotilla cluster remove 3
+  $ flotilla cluster remove -H node1,node2 3`;
+
+function removeCommand(): Command {
+  const command = clientCommand('remove', 'take a member out of the cluster, for good', REMOVE_HELP).argument(
+    '<actor>',
+    'its actor id',
+  );
+  return command.action(async (actor: string) => {
+    const settings = new Settings(command);
+    const voters = await withClient(settings, (client) =>
+      withProgress(`taking actor ${actor} out`, () => client.removeMember(actorOf(settings, actor))),
+    );
+    await printResult(`actor ${actor} is removed; voters: ${voters.join(', ')}\n`);
+    note('its node can be stopped now; one with an empty data directory may take its place');
+  });
+}
+
+const TRANSFER_HELP = `Examples:
+  $ flotilla cluster transfer
+  $ flotilla cluster transfer 2`;
+
+function transferCommand(): Command {
+  const command = clientCommand('transfer', 'hand leadership to another member', TRANSFER_HELP).argument(
+    '[actor]',
+    'its actor id (default: the one that has caught up furthest)',
+  );
+  return command.action(async (actor: string | undefined) => {
+    const settings = new Settings(command);
+    const to = actor === undefined ? undefined : actorOf(settings, actor);
+    const leader = await withClient(settings, (client) =>
+      withProgress('handing leadership over', () => client.transferLeadership(to)),
+    );
+    await printResult(leader === undefined ? 'leadership was handed over\n' : `actor ${leader} leads\n`);
+  });
+}
+
+const DRAIN_HELP = `Before maintenance: the member hands over all that it leads, and keeps its replicas,
+so that nothing is copied. It leads nothing until --end. Refused where no other
+member could lead.
+
+Examples:
+  $ flotilla cluster drain 2
+  $ flotilla cluster drain 2 --end`;
+
+function drainCommand(): Command {
+  const command = clientCommand('drain', 'have a member lead nothing', DRAIN_HELP)
+    .argument('<actor>', 'its actor id')
+    .option('--end', 'let it lead again');
+  return command.action(async (text: string) => {
+    const settings = new Settings(command);
+    const actor = actorOf(settings, text);
+    if (settings.flag('end')) {
+      await withClient(settings, (client) => client.endDrain(actor));
+      await printResult(`actor ${actor} may lead again\n`);
+      return;
+    }
+    const led = await withClient(settings, (client) =>
+      withProgress(`handing over what actor ${actor} leads`, () => client.drainMember(actor)),
+    );
+    await printResult(`actor ${actor} is drained\n`);
+    if (led.length > 0) note(`it goes on leading what no other member can: ${led.join(', ')}`);
+  });
+}
+
+const BALANCE_HELP = `Members that join or leave do that by themselves; after many streams were deleted
+it takes this command. It prints what moves; copying goes on after it has ended.
+
+Examples:
+  $ flotilla cluster balance --dry-run
+  $ flotilla cluster balance`;
+
+function balanceCommand(): Command {
+  const command = clientCommand('balance', 'give the members an even share of the streams', BALANCE_HELP)
+    .option('--dry-run', 'only print what would move')
+    .option('--json', 'print an array of objects');
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const moves = await withClient(settings, (client) => client.balanceStreams({ dryRun: settings.flag('dry-run') }));
+    if (settings.flag('json')) return await printResult(moves);
+    const rows = moves.map(({ stream, from, to, formerLeader, leader }) => [
+      stream,
+      from.join() || '-',
+      to.join() || '-',
+      formerLeader === leader ? String(leader) : `${formerLeader} to ${leader}`,
+    ]);
+    await printResult(
+      rows.length === 0
+        ? 'nothing to move: each member has its share\n'
+        : `${alignedLines([['STREAM', 'FROM', 'TO', 'LEADER'], ...rows]).join('\n')}\n`,
+    );
+  });
+}
+
+function actorOf(settings: Settings, text: string): number {
+  const actor = Number(text);
+  if (/^\d{1,5}$/.test(text) && actor >= 1 && actor <= LIMITS.actorIdMax) return actor;
+  return settings.fail(`actor ${JSON.stringify(text)} is no actor id: 1 to ${LIMITS.actorIdMax}`);
+}
+
+const STATUS_HELP = `Examples:
+  $ flotilla cluster status
+  $ flotilla cluster status -H node1,node2 --json`;
+
+function statusCommand(): Command {
+  const command = clientCommand('status', 'print the members and how they are', STATUS_HELP).option(
+    '--json',
+    'print an array of objects',
+  );
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const json = settings.flag('json');
+    const nodes = await withReader(settings, (client) => withProgress('asking the members', () => client.status()));
+    await printResult(json ? nodes.map(toJson) : tableOf(nodes, showsColours()));
+  });
+}
+
+/** The keys are a contract; a node that could not be reached has the role null. */
+function toJson(node: NodeStatus): Record<string, unknown> {
+  const { actorId, address, role, term, commitIndex, lastIndex, lag, reachable } = node;
+  const { streams, ledStreams, leaderlessStreams, storedBytes, drained, away } = node;
+  const ofStreams = { streams, ledStreams, leaderlessStreams, storedBytes };
+  const state = { reachable, drained, away };
+  return { actorId, address, role: role ?? null, term, commitIndex, lastIndex, lag, ...ofStreams, ...state };
+}
+
+const HEADER = [
+  'ACTOR',
+  'ADDRESS',
+  'ROLE',
+  'TERM',
+  'COMMIT',
+  'LAST',
+  'LAG',
+  'STREAMS',
+  'LED',
+  'LEADERLESS',
+  'STORED',
+  'REACHABLE',
+  'STATE',
+];
+
+/** What is not known of a node that could not be reached is a dash. */
+export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string {
+  const rows = nodes.map((node) => {
+    const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;
+    const stored = sizeText(node.storedBytes);
+    const figures = [term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams, stored].map((figure) =>
+      node.reachable ? String(figure) : '-',
+    );
+    const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';
+    return [String(node.actorId), node.address, node.role ?? '-', ...figures, node.reachable ? 'yes' : 'no', state];
+  });
+  const [header = '', ...lines] = alignedLines([HEADER, ...rows]);
+  const styled = lines.map((line, position) => (colours ? colour(nodes[position], line) : line));
+  return `${[header, ...styled].join('\n')}\n`;
+}
+
+function colour(node: NodeStatus | undefined, line: string): string {
+  if (node?.reachable !== true) return `\x1b[31m${line}\x1b[0m`;
+  return node.role === 'leader' ? `\x1b[32m${line}\x1b[0m` : line;
+}

@@ -1,0 +1,57 @@
+import { readFileSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { messageOf } from '../../src/base/index.js';
+import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
+import { warn } from '../io/output.js';
+
+/** Those of which a value is a path. */
+const FILES: ReadonlySet<string> = new Set(['ca', 'cluster-key']);
+
+/** Where the user's configuration is, by the XDG Base Directory Specification: a relative path counts as none. */
+export function contextFilePath(): string {
+  const { XDG_CONFIG_HOME: home = '' } = process.env;
+  return join(isAbsolute(home) ? home : join(homedir(), '.config'), 'flotilla', 'config.yaml');
+}
+
+/** Undefined where there is no file. Throws an Error that names it. */
+export async function readContexts(): Promise<(Contexts & { readonly text: string }) | undefined> {
+  const path = contextFilePath();
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8');
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
+    throw error;
+  }
+  const { parseContexts } = await loadContexts();
+  try {
+    return { ...parseContexts(text), text };
+  } catch (error) {
+    throw new Error(`${path}: ${messageOf(error)}`);
+  }
+}
+
+/** What the context of this name says, or that in use; nothing where there is none. Throws an Error. */
+export async function contextOf(name: string | undefined): Promise<Context> {
+  const path = contextFilePath();
+  const contexts = await readContexts();
+  const { current, byName } = contexts ?? { current: undefined, byName: new Map<string, Context>() };
+  const chosen = name ?? current;
+  if (chosen === undefined) return new Map();
+  const context = byName.get(chosen);
+  if (context === undefined) throw new Error(`${path} has no context ${JSON.stringify(chosen)}${listed(byName)}`);
+  const isSecret = context.has('api-key') || context.has('token');
+  if (isSecret && (statSync(path).mode & 0o007) !== 0)
+    warn(`every user of this machine may read the secrets in ${path}: chmod 600 ${path}`);
+  return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
+}
+
+export function listed(byName: Contexts['byName']): string {
+  return byName.size === 0 ? '' : `; there are ${[...byName.keys()].join(', ')}`;
+}
+
+/** Commands run in any folder: a relative path is one beside the file. */
+function pathIn(file: string, path: string): string {
+  return path.startsWith('~/') ? join(homedir(), path.slice(2)) : resolve(dirname(file), path);
+}

@@ -1,0 +1,106 @@
+import { Command } from 'commander';
+import type { ParkedEvent, ParkedOptions } from '../../src/client/index.js';
+import { checkGroupName } from '../../src/event/index.js';
+import { collect } from '../command-word.js';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { escapeControlsInJson, Output, oneLine, printResult } from '../io/output.js';
+
+/** `flotilla group parked …`: events that the members of a group could not deal with. */
+export function parkedCommand(): Command {
+  return new Command('parked')
+    .description('look at the events that a group has parked, give them to it again, or give them up')
+    .addCommand(listCommand())
+    .addCommand(unparkCommand('replay'))
+    .addCommand(unparkCommand('drop'));
+}
+
+function selectingCommand(word: string, description: string, help: string): Command {
+  return clientCommand(word, description, help)
+    .argument('<name>', 'the group')
+    .option('--glob <glob>', 'only events of these namespaces; repeatable: any of them (default: all)', collect)
+    .option('-l, --limit <number>', 'end after so many events, from the first on (default: no limit)');
+}
+
+const LIST_HELP = `Each line has the id of the event, the time since when it is parked, the number of
+attempts, the namespace and the reason. --json has the data as well.
+
+Examples:
+  $ flotilla group parked list billing
+  $ flotilla group parked list billing --glob '/orders/**' --json`;
+
+function listCommand(): Command {
+  const command = selectingCommand('list', 'print parked events, in the order in which they were parked', LIST_HELP);
+  command.option('--json', 'print each event as JSON on a line');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    const selection = await selectionOf(settings, name);
+    const output = new Output();
+    const line = settings.flag('json') ? jsonOf : textOf;
+    const stop = new AbortController();
+    output.whenClosed(() => stop.abort());
+    await withReader(settings, async (client) => {
+      for await (const parked of client.group(name).parked(selection)) {
+        await output.write(`${line(parked, output.isTerminal)}\n`);
+        if (stop.signal.aborted) return;
+      }
+    });
+    await output.flush();
+  });
+}
+
+function textOf({ event, attempts, reason, parkedAt }: ParkedEvent): string {
+  return oneLine(`${event.id}  ${parkedAt.toISOString()}  ${attempts}  ${event.namespace}  ${reason}`);
+}
+
+/** The event's JSON form, and what is known of it beside. */
+function jsonOf({ event, ...parked }: ParkedEvent, isTerminal: boolean): string {
+  const json = JSON.stringify({ ...event.toJSON(), ...parked });
+  return isTerminal ? escapeControlsInJson(json) : json;
+}
+
+const UNPARKING = {
+  replay: {
+    description: 'give parked events to their group again',
+    help: 'They come as if for the first time, and are parked no more, in one step.',
+    would: 'Would replay',
+    done: 'Replayed',
+    method: 'replayParked',
+  },
+  drop: {
+    description: 'give parked events up: they are parked no more, and do not come again',
+    help: 'Their copies stay in the stream until retention takes them.',
+    would: 'Would drop',
+    done: 'Dropped',
+    method: 'dropParked',
+  },
+} as const;
+
+function unparkCommand(word: keyof typeof UNPARKING): Command {
+  const { description, help, would, done, method } = UNPARKING[word];
+  const examples = ['billing', "billing --glob '/orders/**' --dry-run"]
+    .map((rest) => `\n  $ flotilla group parked ${word} ${rest}`)
+    .join('');
+  const command = selectingCommand(
+    word,
+    description,
+    `${help} Where the outcome is unknown (exit code\n4), run it again: no event counts twice.\n\nExamples:${examples}`,
+  );
+  command.option('--dry-run', 'change nothing, and say how many it would be');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    const dryRun = settings.flag('dry-run');
+    const selection = { ...(await selectionOf(settings, name)), dryRun };
+    const run = dryRun ? withReader : withClient;
+    const count = await run(settings, (client) => client.group(name)[method](selection));
+    await printResult(`${dryRun ? would : done} ${count} ${count === 1 ? 'event' : 'events'} of group ${name}\n`);
+  });
+}
+
+async function selectionOf(settings: Settings, name: string): Promise<ParkedOptions> {
+  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+  const glob = settings.list('glob');
+  // Loaded only now, as the client is: that takes its time.
+  const { compileFilter } = await import('../../src/wire/index.js');
+  settings.checked('glob', () => compileFilter({ globs: glob }));
+  return { glob, limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
+}

@@ -1,0 +1,137 @@
+import type { Command } from 'commander';
+import { LIMITS } from '../../src/base/index.js';
+import { checkStreamName, parseEventId } from '../../src/event/index.js';
+import type { Restored, RestorePoint } from '../../src/offline/index.js';
+import { parsePointInTime } from '../../src/wire/index.js';
+import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
+import { EXIT, printResult, sizeText, withProgress } from '../io/output.js';
+import { eventsText, nonEmpty } from './backup.js';
+
+const HELP = `With --data-dir and --actor-id a node is made, the only member of a NEW cluster.
+Start it with the same directory and actor id; further nodes join it with
+--peer-addr, and get everything. With --into a running cluster gets a new stream,
+which nobody can read before all of it is there.
+
+The directory of flotilla backup --all makes a new cluster with all streams under
+their names; the backup of one stream becomes the stream "default" there.
+
+Either way events keep their ids, times and parents, and groups go on where they
+were; the stream gets a new incarnation.
+
+A time is a duration before now (90s, 15m, 2h, 7d) or ISO 8601, in UTC where it
+names no zone.
+
+Examples:
+  $ flotilla restore /backups/orders --verify-only
+  $ flotilla restore /backups/orders -d /var/lib/flotilla -A 1
+  $ flotilla restore /backups/orders -d ./data -A 1 --through 2026-01-31T12:00:00Z
+  $ flotilla -H node1,node2 restore /backups/orders --into orders-january`;
+
+/** `flotilla restore`: of a backup, a node, or a stream of a running cluster. */
+export function restoreCommand(): Command {
+  const command = clientCommand(
+    'restore',
+    'make of a backup a new cluster, or a stream of a running one; or check it',
+    HELP,
+  )
+    .argument('<backup>', 'the directory of the backup', nonEmpty)
+    .option('-d, --data-dir <dir>', 'where the node is made (default: .flotilla)')
+    .option('-A, --actor-id <id>', 'its actor id')
+    .option('--into <stream>', 'make a new stream of this name, in the cluster that --host names')
+    .option('--replicas <count>', 'with --into: how many nodes have it (default: 3, or as many as there are)')
+    .option(
+      '--through <point>',
+      'end with the batch of this event (an id, or a counter), or before the first one after this time',
+    )
+    .option('--verify-only', 'read and check everything, make nothing')
+    .option('--json', 'print one object');
+  return command.action(async (backup: string) => {
+    const settings = new Settings(command);
+    const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));
+    const isNew = into === undefined;
+    if (!isNew) for (const name of ['data-dir', 'actor-id', 'verify-only']) refuseBesideInto(settings, name);
+    if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'it goes only with --into');
+    if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
+    else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
+  });
+}
+
+async function verify(backup: string, settings: Settings): Promise<number> {
+  const { backupsIn, verifyBackup } = await import('../../src/offline/index.js');
+  let exit: number = EXIT.success;
+  for (const each of (await backupsIn(backup))?.map(({ path }) => path) ?? [backup]) {
+    const found = await withProgress('checking', (say) =>
+      verifyBackup(each, ({ bytes, of }) => say(`checking: ${sizeText(bytes)} of ${sizeText(of)}`)),
+    );
+    const isWhole = found.damages.length === 0;
+    const { directory, bytes, lastIndex } = found.backup;
+    await printResult(
+      settings.flag('json')
+        ? { ...found.backup, damages: found.damages }
+        : isWhole
+          ? `${directory} is whole: ${eventsText(found.backup)}, ${sizeText(bytes)}, up to commit index ${lastIndex}\n`
+          : `${found.damages.join('\n')}\n`,
+    );
+    if (!isWhole) exit = EXIT.failed;
+  }
+  return exit;
+}
+
+function refuseBesideInto(settings: Settings, name: string): void {
+  if (settings.isFlagGiven(name)) settings.refuse(name, 'it does not go with --into, which is about a running cluster');
+}
+
+async function restoreStream(backupDirectory: string, stream: string, settings: Settings): Promise<void> {
+  const point = pointIn(settings);
+  const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
+  const { restoreInto } = await import('../../src/offline/index.js');
+  const restored = await withClient(settings, (client) =>
+    withProgress('restoring', (say) => {
+      const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
+      return restoreInto({ client, backupDirectory, stream, replicas, point, onProgress });
+    }),
+  );
+  const { backup, incarnation, ...held } = restored;
+  await printResult(
+    settings.flag('json')
+      ? restored
+      : `Stream ${stream} holds ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}.\n`,
+  );
+}
+
+async function restore(backupDirectory: string, settings: Settings): Promise<void> {
+  const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': say which node is to be made');
+  const point = pointIn(settings);
+  const dataDir = dataDirOf(settings);
+  const { restoreFrom } = await import('../../src/offline/index.js');
+  const restored = await withProgress('restoring', (say) => {
+    const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
+    return restoreFrom({ backupDirectory, dataDir, actor, point, onProgress });
+  });
+  await printResult(settings.flag('json') ? { actorId: actor, ...restored } : reportOf(restored, dataDir, actor));
+}
+
+function pointIn(settings: Settings): RestorePoint | undefined {
+  return settings.parsed('through', (text) => pointOf(text, Date.now()));
+}
+
+/** A counter, an id or a time: a bare number is a counter here. */
+function pointOf(text: string, nowMs: number): RestorePoint {
+  if (/^\d{1,16}$/.test(text)) return { kind: 'event', counter: Number(text) };
+  if (!/^[\d.]+$/.test(text)) return { kind: 'time', utcMs: parsePointInTime(text, nowMs) };
+  const id = parseEventId(text, 'through');
+  return { kind: 'event', counter: id.counter, id };
+}
+
+function reportOf({ directory, clusterId, streams }: Restored, dataDir: string, actor: number): string {
+  const lines = streams.map(
+    ({ stream, backup, ...held }) =>
+      `  ${stream}: ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}\n`,
+  );
+  return `Actor ${actor} in ${directory} is the only member of the new cluster ${clusterId}. Its streams:
+${lines.join('')}
+What to do next:
+1. Start it: flotilla -d ${dataDir} -A ${actor} …
+2. Start further nodes on empty directories, with this one as --peer-addr.
+`;
+}

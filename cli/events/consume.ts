@@ -1,0 +1,160 @@
+import type { Command } from 'commander';
+import { FlotillaError } from '../../src/base/index.js';
+import type { FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
+import { parsePointInTime } from '../../src/wire/index.js';
+import { refuseBoundsOfReads, runMember } from '../consumers/consume-group.js';
+import { addFilterOptions, filterOf, refuseFilter } from '../io/filter-options.js';
+import { clientCommand, Settings, withReader } from '../io/options.js';
+import { EXIT, Output, warn } from '../io/output.js';
+import { onInterrupt } from '../server/stop-requests.js';
+import { type EventStyle, printerFor } from './event-printer.js';
+
+const HELP = `Examples:
+  $ flotilla consume
+  $ flotilla consume -n '/food/**' -t
+  $ flotilla consume --type order --where 'data.total >= 100'
+  $ flotilla consume -s 12345.1 -l 100 --json
+  $ flotilla consume --channel big-orders -t
+  $ flotilla consume --since 15m
+  $ flotilla consume --since 2026-03-01 --until 2026-03-02T12:00Z
+  $ flotilla consume --backwards -l 10
+  $ flotilla consume --last 10 -t
+  $ flotilla consume -t -g billing -n '/orders/**'
+
+Without -t it ends at the end of the stream as of its start. Of several bounds
+all hold, in either direction. TIME is a duration before now (ms, s, m, h, d),
+ISO 8601 (UTC where it names no zone) or UTC milliseconds; it goes by log time,
+the latest timestamp so far, which never goes back.
+
+With -g a group that is not there yet begins where -s, --since or --from-now says,
+else with the first event; one that is there goes on where it is, with its own filter.
+Another one than that is refused.`;
+
+/** `flotilla consume`: events to stdout. */
+export function consumeCommand(): Command {
+  const command = addFilterOptions(clientCommand('consume', 'print events', HELP))
+    .option('--channel <name>', 'only what this channel selects, in place of the options above')
+    .option('-s, --start-after <id>', 'begin behind this id (25 digits, or COUNTER.ACTOR)')
+    .option('--start-at <id>', 'begin with this id')
+    .option('--end-before <id>', 'end before this id')
+    .option('--end-at <id>', 'end with this id')
+    .option('--since <time>', 'only what was appended at this time or later')
+    .option('--until <time>', 'only what was appended earlier than this')
+    .option('--backwards', 'newest first')
+    .option('--last <number>', 'begin with the last so many')
+    .option('--from-now', 'with -t: only what comes from now on')
+    .option('-l, --limit <number>', 'end after so many events (0: no limit)')
+    .option('-t, --tail', 'go on with new events')
+    .option('--non-durable', 'with -t: also events that are not stored, as they come; they have no id')
+    .option('--json', 'print each event as JSON on a line')
+    .option('-g, --group <name>', 'share the events with the other members of this group, and acknowledge them');
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const job = await jobOf(settings);
+    const group = settings.checkedText('group', (text) => checkGroupName(text, 'group'));
+    if (group !== undefined) refuseBoundsOfReads(settings);
+    if (job.channel !== undefined) refuseFilter(settings);
+    if (job.channel !== undefined && group !== undefined)
+      settings.refuse('channel', 'a group has a filter of its own; leave out one of the two');
+    process.exitCode = await withReader(settings, (client) =>
+      group === undefined ? runConsume(client, job, new Output()) : runMember(client, group, job, new Output()),
+    );
+  });
+}
+
+/** What `flotilla consume` was asked for. */
+export interface ConsumeJob
+  extends Omit<ReadOptions, 'consistency' | 'onStarted' | 'onCaughtUp' | 'onDropped' | 'onReconnect' | 'signal'>,
+    EventStyle {
+  readonly tail: boolean;
+}
+
+/** What is to be read; a wrong command line ends here. */
+async function jobOf(settings: Settings): Promise<ConsumeJob> {
+  const idOf = (name: string): string | undefined => settings.checkedText(name, (text) => parseEventId(text, name));
+  const nowMs = Date.now();
+  const job = {
+    ...(await filterOf(settings)),
+    channel: settings.checkedText('channel', (text) => checkChannelName(text, 'channel')),
+    startAfter: idOf('start-after'),
+    startAt: idOf('start-at'),
+    endBefore: idOf('end-before'),
+    endAt: idOf('end-at'),
+    since: settings.parsed('since', (text) => new Date(parsePointInTime(text, nowMs))),
+    until: settings.parsed('until', (text) => new Date(parsePointInTime(text, nowMs))),
+    backwards: settings.flag('backwards'),
+    limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
+    last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
+    tail: settings.flag('tail'),
+    fromNow: settings.flag('from-now'),
+    nonDurable: settings.flag('non-durable'),
+    json: settings.flag('json'),
+    verbose: settings.flag('verbose'),
+  };
+  refuseContradictions(settings, job);
+  return job;
+}
+
+/** A node refuses these too; here they are a wrong command line. */
+function refuseContradictions(settings: Settings, job: ConsumeJob): void {
+  const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail } = job;
+  const { fromNow = false, nonDurable = false } = job;
+  const given = (value: unknown): boolean => value !== undefined;
+  const contradictions: readonly (readonly [holds: boolean, option: string, why: string])[] = [
+    [given(startAfter) && given(startAt), 'start-at', 'give either --start-after or --start-at'],
+    [given(endBefore) && given(endAt), 'end-at', 'give either --end-before or --end-at'],
+    [tail && given(endBefore), 'end-before', 'a tail has no end; leave out one of the two'],
+    [tail && given(endAt), 'end-at', 'a tail has no end; leave out one of the two'],
+    [tail && given(until), 'until', 'a tail has no end; leave out one of the two'],
+    [tail && backwards, 'backwards', 'a tail goes forward; leave out one of the two'],
+    [backwards && last > 0, 'last', '--backwards goes with --limit instead'],
+    [fromNow && !tail, 'from-now', 'it goes with --tail'],
+    [nonDurable && !tail, 'non-durable', 'it goes with --tail'],
+    [fromNow && last > 0, 'last', 'nothing comes before --from-now; leave out one of the two'],
+  ];
+  for (const [holds, option, why] of contradictions) if (holds) settings.refuse(option, why);
+}
+
+/** Prints events until the read ends. Resolves to the exit code. */
+export async function runConsume(client: FlotillaClient, job: ConsumeJob, output: Output): Promise<number> {
+  const stop = new AbortController();
+  let interrupted = false;
+  output.whenClosed(() => stop.abort());
+  const interruptedCode = job.tail ? EXIT.success : EXIT.interrupted;
+  onInterrupt(() => {
+    interrupted = true;
+    stop.abort();
+  }, interruptedCode);
+  const print = printerFor(job, output);
+  try {
+    for await (const events of client.readBatches({ ...job, signal: stop.signal, ...notices(job) })) {
+      for (const event of events) {
+        const pending = print(event);
+        if (pending !== undefined) await pending;
+        if (stop.signal.aborted) break;
+      }
+      await output.flush();
+    }
+  } catch (error) {
+    await output.flush();
+    if (!stop.signal.aborted || !(error instanceof FlotillaError && error.code === 'CANCELLED')) throw error;
+  }
+  return interrupted ? interruptedCode : EXIT.success;
+}
+
+function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' | 'onReconnect'> {
+  let told = false;
+  return {
+    onDropped: (count) => warn(`${count} events that are not stored were dropped: the output is too slow`),
+    onStarted: ({ confirmed }) => {
+      if (!confirmed && !job.tail)
+        warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
+    },
+    onReconnect: (cause) => {
+      // Once is news; each further attempt of a long outage is not.
+      if (!told && job.tail) warn(`the read broke off and goes on by itself: ${cause.message}`);
+      told = true;
+    },
+  };
+}

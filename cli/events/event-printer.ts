@@ -1,0 +1,33 @@
+import type { Event } from '../../src/client/index.js';
+import { escapeControls, escapeControlsInJson, type Output } from '../io/output.js';
+
+/** How events are printed. */
+export interface EventStyle {
+  /** Each as JSON on a line. */
+  readonly json: boolean;
+  readonly verbose: boolean;
+}
+
+/** A promise where the output's pace must be waited for. */
+export type Print = (event: Event) => Promise<void> | undefined;
+
+export function printerFor({ json, verbose }: EventStyle, output: Output): Print {
+  if (json) return (event) => output.write(`${forTerminal(JSON.stringify(event), output, escapeControlsInJson)}\n`);
+  return (event) => {
+    const { parentId, data } = event;
+    const parent = parentId === undefined ? '' : `, Parent: ${parentId}`;
+    const time = verbose ? `Timestamp: ${event.timestamp.toISOString()}\n` : '';
+    const namespace = forTerminal(event.namespace, output, escapeControls);
+    const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}`;
+    if (data.byteLength === 0) return output.write(head);
+    if (output.isTerminal) return output.write(`${head}${escapeControls(event.text())}\n`);
+    // The bytes themselves: what is no UTF-8 arrives unharmed too.
+    output.collect(head);
+    output.collect(data);
+    return output.write('\n');
+  };
+}
+
+function forTerminal(text: string, output: Output, escaped: (text: string) => string): string {
+  return output.isTerminal ? escaped(text) : text;
+}

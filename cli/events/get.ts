@@ -1,0 +1,31 @@
+import type { Command } from 'commander';
+import { parseEventId } from '../../src/event/index.js';
+import { clientCommand, Settings, withReader } from '../io/options.js';
+import { Output } from '../io/output.js';
+import { printerFor } from './event-printer.js';
+
+const HELP = `Examples:
+  $ flotilla get 12345.1
+  $ flotilla get 0000000000000000000100001 --json
+
+Exit code 1 where the stream has no event of that id.`;
+
+/** `flotilla get`: events by their ids, to stdout, in this order, up to the first that there is not. */
+export function getCommand(): Command {
+  const command = clientCommand('get', 'print events by their ids', HELP)
+    .argument('<id...>', '25 digits, or COUNTER.ACTOR')
+    .option('--json', 'print each event as JSON on a line');
+  return command.action(async (ids: readonly string[]) => {
+    const settings = new Settings(command);
+    for (const id of ids) settings.checkedArgument('id', () => parseEventId(id, 'id'));
+    const output = new Output();
+    const print = printerFor({ json: settings.flag('json'), verbose: settings.flag('verbose') }, output);
+    await withReader(settings, async (client) => {
+      try {
+        for (const id of ids) await print(await client.get(id));
+      } finally {
+        await output.flush();
+      }
+    });
+  });
+}

@@ -1,0 +1,246 @@
+import type { Readable } from 'node:stream';
+import type { Command } from 'commander';
+import { actorId, type Counter, counter, firstWhere, LIMITS } from '../../src/base/index.js';
+import type { EventInput, FlotillaClient } from '../../src/client/index.js';
+import {
+  checkNewEvent,
+  compileGlob,
+  type EventId,
+  formatEventId,
+  type Glob,
+  type NewEvent,
+} from '../../src/event/index.js';
+import { exportedEventFromJson } from '../../src/wire/index.js';
+import { clientCommand, openClient, Settings } from '../io/options.js';
+import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
+import { untilInterrupted } from '../server/stop-requests.js';
+import { isCallFull, LineCalls } from './line-calls.js';
+import { bytesUntil, JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines } from './lines.js';
+
+const HELP = `Events get new ids and times. The id of a parent becomes the new id of that event,
+where it came earlier in the same import; where it did not, the parent is left out
+and counted. Batches are appended one after the other: on a failure everything up
+to the line that it names is imported, and nothing after that. An event whose parent
+is in the batch that waits begins a new one, for a parent's new id is known when its
+batch is acknowledged: a chain, each event the parent of the next, is imported one
+event a call, at one round trip each (not so with --keep-parents). For a copy that keeps
+ids and times, see flotilla backup.
+
+Examples:
+  $ flotilla export -n '/orders/**' -o orders.jsonl
+  $ flotilla import -H other-cluster orders.jsonl
+  $ flotilla export | flotilla import -H other-cluster`;
+
+/** `flotilla import`: events of an export into a stream. */
+export function importCommand(): Command {
+  const command = clientCommand('import', 'append the events of an export', HELP)
+    .argument('[file]', 'what flotilla export wrote, one event in JSON per line; - or nothing: stdin')
+    .option('-n, --namespace <glob>', 'only events whose namespace it matches')
+    .option('--keep-parents', 'leave the ids of parents as they are in the file')
+    .option('--dry-run', 'check every line, append nothing');
+  return command.action(async (path: string | undefined) => {
+    const settings = new Settings(command);
+    const job = {
+      source: await openInput(path === '-' ? undefined : path),
+      glob: settings.parsed('namespace', (text) => compileGlob(text, 'glob')),
+      keepParents: settings.flag('keep-parents'),
+    };
+    // Like produce it stays with the node that it was pointed at.
+    const client = await openClient(settings, { followLeader: false });
+    const target = settings.flag('dry-run') ? undefined : client;
+    process.exitCode = await withProgress('importing', (say) => new ImportRun(target, job, say).run());
+    await client.close();
+  });
+}
+
+/** What `flotilla import` was asked for. */
+export interface ImportJob {
+  readonly source: Readable;
+  readonly glob: Glob | undefined;
+  readonly keepParents: boolean;
+}
+
+/** What a line of an export holds. */
+interface ExportedEvent {
+  readonly id: EventId | undefined;
+  readonly event: NewEvent;
+}
+
+/**
+ * Appends the events of an export, batch after batch: what comes before a failure is imported, and nothing after it.
+ * Without a client it is only checked whether that could be done.
+ */
+class ImportRun {
+  private readonly client: FlotillaClient | undefined;
+  private readonly job: ImportJob;
+  private readonly calls: LineCalls<EventId>;
+  private readonly ids = new ImportedIds();
+  private readonly stop = new AbortController();
+  private waiting: LineOf<EventInput>[] = [];
+  private waitingBytes = 0;
+  /** The old ids of what waits, or is under way. */
+  private oldIds: (EventId | undefined)[] = [];
+  private waitingIds = new Set<string>();
+  private lostParents = 0;
+  private imported = 0;
+
+  constructor(client: FlotillaClient | undefined, job: ImportJob, say: (doing: string) => void) {
+    this.client = client;
+    this.job = job;
+    this.calls = new LineCalls(
+      (events) => this.append(events),
+      (first, { length }) => {
+        this.imported += length;
+        this.learnIds(first, this.oldIds.splice(0, length));
+        say(`importing: ${this.imported} events`);
+      },
+    );
+  }
+
+  /** Resolves to the exit code. */
+  async run(): Promise<number> {
+    let failure: unknown;
+    try {
+      await untilInterrupted(this.stop, () => this.importAll());
+    } catch (error) {
+      failure = error;
+    }
+    if (this.lostParents > 0)
+      warn(
+        `${this.lostParents} events lost their parent: it is not among the events before them (--keep-parents ` +
+          'keeps the ids as they are)',
+      );
+    if (failure !== undefined) {
+      if (this.client !== undefined) note(this.calls.soFar());
+      throw failure;
+    }
+    if (this.stop.signal.aborted) {
+      note(`interrupted: ${this.calls.soFar()}`);
+      return EXIT.interrupted;
+    }
+    await printResult(
+      this.client === undefined ? `${this.imported} events can be imported\n` : `Imported ${this.imported} events\n`,
+    );
+    return EXIT.success;
+  }
+
+  private async importAll(): Promise<void> {
+    const lines = linesOf(bytesUntil(this.stop.signal, this.job.source), JSON_LINE_BYTES);
+    let refusal: unknown;
+    for await (const some of untilFailure(readLines(lines, exportedEventOf), (error) => (refusal = error))) {
+      for (const line of some) {
+        if (this.stop.signal.aborted) return;
+        if (this.job.glob?.matches(line.value.event.namespace) !== false) await this.add(line);
+      }
+    }
+    if (!this.stop.signal.aborted) await this.send();
+    if (refusal !== undefined) throw refusal;
+  }
+
+  private async add({ value: { id, event }, ...line }: LineOf<ExportedEvent>): Promise<void> {
+    const { parentId } = event;
+    const needsReceipt =
+      parentId !== undefined && !this.job.keepParents && this.waitingIds.has(formatEventId(parentId));
+    // A parent has its new id only when its batch is acknowledged.
+    if (needsReceipt || isCallFull(this.waiting.length, this.waitingBytes, line.bytes)) await this.send();
+    const newParent = this.newParentOf(event);
+    const value = { ...event, parentId: newParent === undefined ? undefined : formatEventId(newParent) };
+    this.waiting.push({ ...line, value });
+    this.waitingBytes += line.bytes;
+    this.oldIds.push(id);
+    if (id !== undefined) this.waitingIds.add(formatEventId(id));
+  }
+
+  private newParentOf({ parentId }: NewEvent): EventId | undefined {
+    if (parentId === undefined || this.job.keepParents) return parentId;
+    const found = this.ids.find(parentId);
+    if (found === undefined) this.lostParents++;
+    return found;
+  }
+
+  private async send(): Promise<void> {
+    const { waiting } = this;
+    this.waiting = [];
+    this.waitingBytes = 0;
+    this.waitingIds = new Set();
+    await this.calls.send(waiting);
+  }
+
+  /** Resolves to the id of the first. */
+  private async append(events: readonly EventInput[]): Promise<EventId> {
+    if (this.client === undefined) return { counter: counter(this.imported + 1), actor: actorId(1) };
+    return (await this.client.append(events)).eventId;
+  }
+
+  private learnIds(first: EventId, oldIds: readonly (EventId | undefined)[]): void {
+    for (const [position, id] of oldIds.entries())
+      if (id !== undefined) this.ids.add(id, { counter: counter(first.counter + position), actor: first.actor });
+  }
+}
+
+/** Ends where its source fails, of which it tells: what came before can be finished first. */
+async function* untilFailure<Value>(
+  source: AsyncIterable<Value>,
+  onFailure: (error: unknown) => void,
+): AsyncGenerator<Value, void, undefined> {
+  try {
+    yield* source;
+  } catch (error) {
+    onFailure(error);
+  }
+}
+
+function exportedEventOf(line: Uint8Array, field: string): ExportedEvent | undefined {
+  const text = jsonText(line, field);
+  if (text === undefined) return undefined;
+  const exported = exportedEventFromJson(text, field);
+  checkNewEvent(exported.event, { eventDataBytes: LIMITS.eventDataBytesMax }, field);
+  return exported;
+}
+
+/** Events that followed one another, and do so again: of one node each time, without a gap. */
+interface Stretch {
+  readonly oldFirst: EventId;
+  readonly newFirst: EventId;
+  count: number;
+}
+
+/**
+ * The new ids of the events of an export, by their old ones, which rise. Where they begin anew, another export does,
+ * and what was known is of no use any more. Beyond the limit the oldest are forgotten.
+ */
+export class ImportedIds {
+  private stretches: Stretch[] = [];
+  private last: Counter = counter(0);
+
+  /** An event of the old id got this new one. */
+  add(oldId: EventId, newId: EventId): void {
+    if (oldId.counter <= this.last) this.stretches = [];
+    this.last = oldId.counter;
+    const latest = this.stretches.at(-1);
+    if (
+      latest !== undefined &&
+      continues(latest.oldFirst, latest.count, oldId) &&
+      continues(latest.newFirst, latest.count, newId)
+    ) {
+      latest.count++;
+      return;
+    }
+    if (this.stretches.length === LIMITS.importedStretches)
+      this.stretches = this.stretches.slice(LIMITS.importedStretches / 2);
+    this.stretches.push({ oldFirst: oldId, newFirst: newId, count: 1 });
+  }
+
+  /** Undefined where there was no such event, or it is forgotten. */
+  find(oldId: EventId): EventId | undefined {
+    const stretch = this.stretches[firstWhere(this.stretches, ({ oldFirst }) => oldFirst.counter > oldId.counter) - 1];
+    if (stretch === undefined || stretch.oldFirst.actor !== oldId.actor) return undefined;
+    const offset = oldId.counter - stretch.oldFirst.counter;
+    if (offset >= stretch.count) return undefined;
+    return { counter: counter(stretch.newFirst.counter + offset), actor: stretch.newFirst.actor };
+  }
+}
+
+function continues(first: EventId, count: number, id: EventId): boolean {
+  return id.actor === first.actor && id.counter === first.counter + count;
+}

@@ -1,0 +1,199 @@
+import type { Command } from 'commander';
+import { LIMITS } from '../../src/base/index.js';
+import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
+import { checkNamespace, compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
+import { newEventFromJson } from '../../src/wire/index.js';
+import { collect } from '../command-word.js';
+import { clientCommand, openClient, Settings } from '../io/options.js';
+import { EXIT, note, Output } from '../io/output.js';
+import { untilInterrupted } from '../server/stop-requests.js';
+import { callsOf, LineCalls } from './line-calls.js';
+import { bytesUntil, JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput } from './lines.js';
+
+const HELP = `Examples:
+  $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
+  $ flotilla -H node1,node2 -p 3000 produce -n /orders -d first -d second
+  $ flotilla produce -n /users/ann -d "Ann signed up" --if-none /users/ann
+  $ git log --format=%s | flotilla produce -n /git/commits --stdin
+
+Prints the id of each event on its line. -d: all events at once, or none. An
+event is there when its id is printed: on the disks of a majority. --stdin and
+--ndjson end at the first line that is refused, which stderr names: all before it
+are there, and nothing after that.`;
+
+/** `flotilla produce`: events from the command line, or from stdin. */
+export function produceCommand(): Command {
+  const command = clientCommand('produce', 'append events', HELP)
+    .option('-n, --namespace <namespace>', 'namespace of the events')
+    .option('-d, --data <text>', 'data of an event; repeatable; without it one event without data', collect)
+    .option('--if-none <glob>', 'append only if no event is in these namespaces; repeatable: in none of them', collect)
+    .option('--after <id>', 'with --if-none: only events behind this one count')
+    .option('--non-durable', 'not stored: only for those who are listening now, as consume -t --non-durable does')
+    .option('-P, --parent <id>', 'id of the event that caused these (25 digits, or COUNTER.ACTOR)')
+    .option('--stdin', 'one event per line of stdin')
+    .option(
+      '--ndjson',
+      'one event in JSON per line of stdin: namespace, data or dataBase64, parentId, type, contentType, metadata',
+    );
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const job = jobOf(settings);
+    const client = await openClient(settings, {
+      // It stays with the node that it was pointed at, so that the ids bear that actor.
+      followLeader: false,
+      // A user at a prompt wants to know soon; a long input may outlive a restart of the whole cluster.
+      timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
+      // What a node takes is the node's to say.
+    });
+    process.exitCode = await new ProduceRun(client, job).run();
+  });
+}
+
+const PROMPT_TIMEOUT_MS = 10_000;
+
+/** What `flotilla produce` was asked for. */
+export interface ProduceJob {
+  readonly source: 'arguments' | 'lines' | 'ndjson';
+  /** Undefined only for ndjson, whose events then have their own. */
+  readonly namespace: string | undefined;
+  readonly parentId: string | undefined;
+  readonly data: readonly string[] | undefined;
+  readonly conditions: AppendOptions;
+  /** They are not stored. */
+  readonly nonDurable: boolean;
+}
+
+/** What is to be produced; a wrong command line ends here. */
+function jobOf(settings: Settings): ProduceJob {
+  const source = settings.flag('ndjson') ? 'ndjson' : settings.flag('stdin') ? 'lines' : 'arguments';
+  const namespace = settings.text('namespace');
+  const parentId = settings.text('parent');
+  if (settings.isFlagGiven('stdin') && settings.isFlagGiven('ndjson'))
+    settings.refuse('ndjson', 'it does not go with --stdin: write one of them');
+  if (source !== 'arguments' && settings.isFlagGiven('data'))
+    settings.refuse('data', 'it does not go with --stdin or --ndjson');
+  if (source === 'ndjson' && parentId !== undefined)
+    settings.refuse('parent', 'it does not go with --ndjson: write "parentId" into the events');
+  if (namespace === undefined && source !== 'ndjson')
+    settings.refuse('namespace', 'it is missing: say where the events belong, such as -n /orders');
+  settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
+  settings.checkedText('parent', (text) => parseEventId(text, 'parent'));
+  const data = source === 'arguments' ? settings.list('data') : undefined;
+  const conditions = conditionsOf(settings, source);
+  const nonDurable = settings.flag('non-durable');
+  if (nonDurable && conditions.expectNone !== undefined)
+    settings.refuse('if-none', 'it does not go with --non-durable');
+  return { source, namespace, parentId, data, conditions, nonDurable };
+}
+
+function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendOptions {
+  const globs = settings.list('if-none');
+  const after = settings.checkedText('after', (text) => parseEventId(text, 'after'));
+  if (globs === undefined) {
+    if (after !== undefined) settings.refuse('after', 'it goes with --if-none');
+    return {};
+  }
+  if (source !== 'arguments') settings.refuse('if-none', 'it does not go with --stdin or --ndjson');
+  settings.checked('if-none', () => compileNamespaces({ globs }));
+  return { expectNone: globs, after };
+}
+
+class ProduceRun {
+  private readonly client: FlotillaClient;
+  private readonly job: ProduceJob;
+  private readonly output = new Output();
+  private readonly lines: LineCalls<Receipt | undefined>;
+  private acknowledged = 0;
+  /** At which each of the events that are not stored was taken, at least. */
+  private nodes = Number.POSITIVE_INFINITY;
+  /** Of what is acknowledged; two stand for any more. */
+  private readonly namespaces = new Set<string>();
+  /** Ends the reading of stdin. */
+  private readonly stop = new AbortController();
+
+  constructor(client: FlotillaClient, job: ProduceJob) {
+    this.client = client;
+    this.job = job;
+    this.lines = new LineCalls(
+      (events) => this.send(events),
+      (receipt, events) => this.print(receipt, events),
+    );
+  }
+
+  /** Resolves to the exit code. */
+  async run(): Promise<number> {
+    const ofLines = this.job.source !== 'arguments';
+    try {
+      await untilInterrupted(this.stop, () => (ofLines ? this.produceLines() : this.produceArguments()));
+    } catch (error) {
+      if (ofLines) note(this.lines.soFar());
+      throw error;
+    }
+    if (this.stop.signal.aborted) {
+      const ofArguments = this.acknowledged === 0 ? 'the events may be appended, or not' : 'the events are appended';
+      note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
+      return EXIT.interrupted;
+    }
+    const taken = this.job.nonDurable && this.acknowledged > 0 ? `; ${this.nodes} nodes took them for listeners` : '';
+    await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}${taken}\n`);
+    await this.output.flush();
+    await this.client.close();
+    return EXIT.success;
+  }
+
+  /** All of them in one atomic batch. */
+  private async produceArguments(): Promise<void> {
+    const { data = [undefined], namespace = '', parentId, conditions } = this.job;
+    const events = data.map((text) => ({ namespace, parentId, data: text }));
+    await this.print(await this.send(events, conditions), events);
+  }
+
+  /** Undefined where the events are not stored. */
+  private async send(events: readonly EventInput[], conditions?: AppendOptions): Promise<Receipt | undefined> {
+    if (!this.job.nonDurable) return await this.client.append(events, conditions);
+    this.nodes = Math.min(this.nodes, await this.client.publish(events));
+    return undefined;
+  }
+
+  private async produceLines(): Promise<void> {
+    const { source, namespace = '', parentId } = this.job;
+    const input = bytesUntil(this.stop.signal, standardInput());
+    const events =
+      source === 'lines'
+        ? readLines(linesOf(input, LIMITS.eventDataBytesMax), (data): EventInput => ({ namespace, parentId, data }))
+        : readLines(linesOf(input, JSON_LINE_BYTES), (line, field) => eventOf(line, field, this.job.namespace));
+    for await (const lines of events) {
+      for (const call of callsOf(lines)) {
+        if (this.stop.signal.aborted) return;
+        await this.lines.send(call);
+      }
+    }
+  }
+
+  /**
+   * A reader of the output sees what is acknowledged at once, and not only when more follows. Where it has gone, as in
+   * `produce --stdin | head -1`, everything is appended all the same.
+   */
+  private async print(receipt: Receipt | undefined, events: readonly EventInput[]): Promise<void> {
+    this.acknowledged += events.length;
+    for (const { namespace } of events) if (this.namespaces.size < 2) this.namespaces.add(namespace);
+    if (receipt === undefined) return;
+    const { length } = receipt.deadLetters;
+    if (length > 0) note(`${length} of them are dead letters: consume --json -n '/$dead/**' says why`);
+    await this.output.write(`${receipt.ids().join('\n')}\n`);
+    await this.output.flush();
+  }
+
+  private where(): string {
+    const [first = this.job.namespace ?? 'no namespace', second] = this.namespaces;
+    return second === undefined ? first : 'several namespaces';
+  }
+}
+
+/** An event in JSON; a blank line is none. */
+function eventOf(line: Uint8Array, field: string, defaultNamespace: string | undefined): EventInput | undefined {
+  const text = jsonText(line, field);
+  if (text === undefined) return undefined;
+  const { parentId, ...event } = newEventFromJson(text, field, defaultNamespace);
+  return { ...event, parentId: parentId === undefined ? undefined : formatEventId(parentId) };
+}

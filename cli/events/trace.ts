@@ -1,0 +1,91 @@
+import type { Command } from 'commander';
+import { DURATION_UNITS } from '../../src/base/index.js';
+import type { Trace, TracedEvent } from '../../src/client/index.js';
+import { parseEventId } from '../../src/event/index.js';
+import { clientCommand, Settings, withReader } from '../io/options.js';
+import { escapeControlsInJson, Output, oneLine, warn } from '../io/output.js';
+
+const HELP = `Examples:
+  $ flotilla trace 12345.1
+  $ flotilla trace 12345.1 --depth 2
+  $ flotilla trace 12345.1 --up
+
+An event is caused by the one that its parent id names (produce -P). Each line has
+the id, the time since the first event, the namespace and the type. Exit code 1
+where the stream has no event of that id.`;
+
+/** `flotilla trace`: what an event caused, as a tree, or what caused it. */
+export function traceCommand(): Command {
+  const command = clientCommand('trace', 'print what an event caused, as a tree, or what caused it', HELP)
+    .argument('<id>', '25 digits, or COUNTER.ACTOR')
+    .option('--up', 'print what caused the event, from the first cause that there is')
+    .option('--depth <number>', 'how many steps to go from the event (default: all)')
+    .option('-l, --limit <number>', 'end after so many events (default: 10,000, which is the most)')
+    .option('--json', 'print each event as JSON on a line, in the order of the stream');
+  return command.action(async (id: string) => {
+    const settings = new Settings(command);
+    settings.checkedArgument('id', () => parseEventId(id, 'id'));
+    const options = {
+      up: settings.flag('up'),
+      depth: settings.integer('depth', 0, Number.MAX_SAFE_INTEGER),
+      limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
+    };
+    const trace = await withReader(settings, (client) => client.trace(id, options));
+    const output = new Output();
+    const lines = settings.flag('json') ? jsonLines(trace, output.isTerminal) : treeLines(trace);
+    for (const line of lines) {
+      if (output.closed) break;
+      await output.write(`${line}\n`);
+    }
+    await output.flush();
+    if (trace.truncated) warn(`there is more than these ${trace.events.length} events`);
+  });
+}
+
+function* jsonLines({ events }: Trace, isTerminal: boolean): Generator<string> {
+  for (const { id, parentId, namespace, timestamp, type, depth } of events) {
+    const json = JSON.stringify({ id, parentId, namespace, timestamp, type, depth });
+    yield isTerminal ? escapeControlsInJson(json) : json;
+  }
+}
+
+/** Of an event deeper than this only so many branches above it are drawn: lines would become as long as the tree. */
+const DRAWN_DEPTH = 32;
+
+/** The events, each above what it caused. */
+function* treeLines({ root }: Trace): Generator<string> {
+  const begun = root.timestamp.toISOString();
+  yield lineOf(root, begun, root.parentId === undefined ? '' : `  caused by ${root.parentId}`);
+  // `above`: the branches that pass by on their way to later lines.
+  const left = branchesOf(root, '');
+  for (let next = left.pop(); next !== undefined; next = left.pop()) {
+    const { event, above, isLast } = next;
+    const cut = event.depth > DRAWN_DEPTH ? '… ' : '';
+    yield lineOf(event, elapsed(event, root).padStart(begun.length), '', `${cut}${above}${isLast ? '└─ ' : '├─ '}`);
+    left.push(...branchesOf(event, `${above}${isLast ? '   ' : '│  '}`.slice(-3 * (DRAWN_DEPTH - 1))));
+  }
+}
+
+interface Branch {
+  readonly event: TracedEvent;
+  readonly above: string;
+  readonly isLast: boolean;
+}
+
+/** The last one first, as a stack has them. */
+function branchesOf({ children }: TracedEvent, above: string): Branch[] {
+  return children.toReversed().map((event, at) => ({ event, above, isLast: at === 0 }));
+}
+
+/** What has the same width in all lines comes first, so that the tree stands straight. */
+function lineOf({ id, namespace, type }: TracedEvent, time: string, end: string, branch = ''): string {
+  return oneLine(`${id}  ${time}  ${branch}${namespace}${type === undefined ? '' : `  ${type}`}${end}`);
+}
+
+/** From the root to an event, as people read it: `+1.5 s`. Timestamps may go back. */
+function elapsed(event: TracedEvent, root: TracedEvent): string {
+  const ms = event.timestamp.getTime() - root.timestamp.getTime();
+  const length = Math.abs(ms);
+  const [unit, factor] = [...DURATION_UNITS].findLast(([, each]) => length >= each) ?? ['ms', 1];
+  return `${ms < 0 ? '-' : '+'}${factor === 1 ? length : (length / factor).toFixed(1)} ${unit}`;
+}

@@ -1,0 +1,62 @@
+import type { Command } from 'commander';
+import type { ChannelInfo, ReadOptions } from '../../src/client/index.js';
+import { collect } from '../command-word.js';
+import type { Settings } from './options.js';
+
+/** The options of a command that selects events. */
+export function addFilterOptions(command: Command): Command {
+  return command
+    .option(
+      '-n, --namespace <glob>',
+      'only these namespaces; repeatable: any of them (default: /**/*, which is everything)',
+      collect,
+    )
+    .option('--exclude <glob>', 'not these namespaces; repeatable: none of them', collect)
+    .option('--type <type>', 'only events of this type; repeatable: of any of them', collect)
+    .option('--where <term>', 'only where this holds, such as "data.total >= 100"; repeatable: all of them', collect)
+    .option('--ignore-case', 'compare namespaces without regard to case');
+}
+
+/** What they select; a wrong command line ends here. */
+export async function filterOf(
+  settings: Settings,
+): Promise<Pick<ReadOptions, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>> {
+  // Loaded only now, as the client is: that takes its time.
+  const { compileFilter } = await import('../../src/wire/index.js');
+  const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
+  const [types, where] = [settings.list('type'), settings.list('where')];
+  const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;
+  settings.checked('namespace', () => compileFilter({ globs }));
+  settings.checked('exclude', () => compileFilter({ exclude }));
+  settings.checked('where', () => compileFilter({ globs, exclude, types, where, ignoreCase }));
+  return { glob: globs, exclude, type: types, where, ignoreCase };
+}
+
+export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-case'] as const;
+
+/** A channel says which events are meant. */
+export function refuseFilter(settings: Settings): void {
+  for (const name of FILTER_OPTIONS)
+    if (settings.isGiven(name)) settings.refuse(name, '--channel says which events; leave out one of the two');
+}
+
+/** What channels and groups say of their filters. */
+type FilterTexts = Pick<ChannelInfo, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>;
+
+/** The filter as a command line has it. */
+export function termsOf({ glob, exclude, type, where, ignoreCase }: FilterTexts): string[] {
+  const given = (option: string, values: readonly string[]): string[] =>
+    values.map((value) => `${option} ${quoted(value)}`);
+  const terms = [
+    ...given('-n', glob),
+    ...given('--exclude', exclude),
+    ...given('--type', type),
+    ...given('--where', where),
+    ...(ignoreCase ? ['--ignore-case'] : []),
+  ];
+  return terms.length === 0 ? ["-n '/**/*'"] : terms;
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}

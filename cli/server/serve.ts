@@ -1,0 +1,236 @@
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Command, Option } from 'commander';
+import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.js';
+import {
+  environmentName,
+  type Flags,
+  OPTION_NAMES,
+  type OptionName,
+  optionOf,
+  resolveConfig,
+  type ServerConfig,
+} from '../../src/node/config/index.js';
+import type { Logging, Metrics, RunningNode } from '../../src/node/index.js';
+import { collect } from '../command-word.js';
+import { EXIT, tellError } from '../io/output.js';
+import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
+import { stopRequest } from './stop-requests.js';
+
+/** `flotilla serve`: its options are the table of src/node/config; its action ends the process. */
+export function serveCommand(): Command {
+  const command = new Command('serve').description('start a server (also what `flotilla` alone does)');
+  for (const name of OPTION_NAMES) command.addOption(commanderOption(name));
+  return command.addHelpText('after', HELP_AFTER).action(async () => {
+    process.exit(await serve(flagsOf(command)));
+  });
+}
+
+const HELP_AFTER = `
+Sizes take KiB, MiB, GiB; durations ms, s, m, h, d. Each option is also an
+environment variable (--data-dir: ${environmentName('data-dir')}; repeatable
+ones are comma lists) and a key of the --config file. A flag beats the
+environment beats the file.
+
+Examples:
+  $ flotilla
+  $ flotilla -d /data1 -p 3000 --actor-id 1 --peer-addr 127.0.0.1:3001 --peer-addr 127.0.0.1:3002
+  $ flotilla serve --config flotilla.yaml -L info -L raft=debug`;
+
+function commanderOption(name: OptionName): Option {
+  const {
+    short,
+    argument,
+    repeatable,
+    group,
+    summary,
+    defaultInWords,
+    default: shown = defaultInWords,
+  } = optionOf(name);
+  const flags = `${short === undefined ? '' : `-${short}, `}--${name}${argument === undefined ? '' : ` <${argument}>`}`;
+  // The defaults are not commander's: it couldn't tell them from a flag, which beats the environment.
+  const option = new Option(flags, shown === undefined ? summary : `${summary} (default: ${shown})`).helpGroup(
+    `${group}:`,
+  );
+  if (repeatable) option.argParser(collect);
+  return option;
+}
+
+function flagsOf(command: Command): Flags {
+  const flags: { -readonly [Name in OptionName]?: string | readonly string[] | true } = {};
+  for (const name of OPTION_NAMES) {
+    const value: unknown = command.getOptionValue(commanderOption(name).attributeName());
+    if (value === true || typeof value === 'string') flags[name] = value;
+    else if (Array.isArray(value)) flags[name] = value.map(String);
+  }
+  return flags;
+}
+
+async function serve(flags: Flags): Promise<number> {
+  const resolution = await resolveConfig({
+    flags,
+    env: process.env,
+    readFile: readConfigFile,
+    modeOf: (path) => statSync(path).mode,
+  });
+  if ('config' in resolution) {
+    keepYoungGenerationSmall();
+    keepHeapBounded();
+    optimiseEarly();
+    collectAfterBursts();
+    return runServer(resolution.config, async (...parts) => {
+      const { startNode } = await import('../../src/node/index.js');
+      return startNode(...parts);
+    });
+  }
+  for (const problem of resolution.problems) tellError(problem);
+  return EXIT.usage;
+}
+
+/** Reads no more than is looked at, whatever the path leads to. */
+function readConfigFile(path: string): string {
+  const buffer = Buffer.alloc(LIMITS.configFileBytes + 1);
+  const file = openSync(path, 'r');
+  try {
+    let length = 0;
+    for (let read = 1; read > 0 && length < buffer.length; length += read)
+      read = readSync(file, buffer, length, buffer.length - length, null);
+    return new TextDecoder('utf-8', { fatal: true }).decode(buffer.subarray(0, length));
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** What this needs of a node that has started. */
+type StartedNode = Pick<RunningNode, 'stop' | 'stopped' | 'renewCertificates'>;
+
+export type StartNode = (config: ServerConfig, logging: Logging, metrics: Metrics) => Promise<StartedNode>;
+
+/** A node that is asked to stop while it still starts gets this long to come up, so that it can close in order. */
+const START_GRACE_MS = 2_000;
+
+/** Time that a stop may take beyond LIMITS.shutdownMs, within which the node itself promises to stop. */
+const STOP_SLACK_MS = 1_000;
+
+/**
+ * Runs one node until it is asked to stop, and returns the exit code. The
+ * caller ends the process with it: whatever still runs then is not waited for.
+ */
+export async function runServer(config: ServerConfig, start: StartNode): Promise<number> {
+  const { createLogging, createMetrics } = await import('../../src/telemetry/index.js');
+  const metrics = createMetrics();
+  let logging: Logging;
+  try {
+    logging = createLogging({
+      levels: config.logLevels,
+      destination: config.logDestination,
+      actor: config.actor,
+      onDrop: () => metrics.logLinesDropped.inc(),
+    });
+  } catch (error) {
+    tellError(`--log-dest: the log can't be opened (${messageOf(error)}); check the path and its permissions`);
+    return EXIT.failed;
+  }
+  endOnDefects(logging);
+  let node: StartedNode | undefined;
+  const stopping = stopRequest(renewOnHangUp(config, logging, () => node?.renewCertificates()));
+  for (const warning of config.warnings) logging.logger('node').warn({}, warning);
+  const starting = start(config, logging, metrics).then((started) => {
+    node = started;
+    return started;
+  });
+  const code = await runNode(logging, stopping, starting);
+  metrics.close();
+  await logging.flush();
+  return code;
+}
+
+/** `stopping`: the reason, when it comes. */
+async function runNode(logging: Logging, stopping: Promise<string>, starting: Promise<StartedNode>): Promise<number> {
+  const log = logging.logger('node');
+  let node: StartedNode | undefined;
+  try {
+    node = await Promise.race([starting, stopping.then(() => sleep(START_GRACE_MS, undefined))]);
+  } catch (error) {
+    // On a terminal the line below says the same.
+    const fields = fieldsOf(error);
+    if (!('reason' in fields && process.stdout.isTTY)) logging.fatal(fields, 'the node could not start');
+    tellError(explainStartFailure(error));
+    return EXIT.failed;
+  }
+  if (node === undefined) {
+    log.warn({}, 'asked to stop before the node had started');
+    return EXIT.success;
+  }
+  const reason = await Promise.race([stopping, node.stopped.then(() => undefined)]);
+  if (reason === undefined) return failed(logging, (await node.stopped).error);
+  try {
+    const timeoutMs = LIMITS.shutdownMs + STOP_SLACK_MS;
+    const hasStopped = await Promise.race([node.stop(reason).then(() => true), sleep(timeoutMs, false)]);
+    if (hasStopped) return EXIT.success;
+    log.error({}, `the node did not stop within ${timeoutMs} ms and is ended`);
+    return EXIT.failed;
+  } catch (error) {
+    return failed(logging, error);
+  }
+}
+
+/** The node ended by itself, which it does only where going on could break a promise. */
+function failed(logging: Logging, error: unknown): number {
+  logging.fatal(fieldsOf(error), 'the node stopped');
+  tellError(`the node stopped: ${messageOf(error ?? 'no reason is known')}`);
+  return EXIT.failed;
+}
+
+/** What has a message for people needs no stack trace: it is no defect of ours. */
+function fieldsOf(error: unknown): Record<string, unknown> {
+  return error instanceof FlotillaError || codeOf(error) !== undefined ? { reason: messageOf(error) } : { error };
+}
+
+function codeOf(error: unknown): unknown {
+  return error instanceof Error && 'code' in error ? error.code : undefined;
+}
+
+/** A defect leaves the state unknown: nothing may be acknowledged from it, so the process ends at once. */
+function endOnDefects(logging: Logging): void {
+  process.on('uncaughtException', (error: unknown) => {
+    logging.fatal({ error }, 'a defect ended the node');
+    tellError(`a defect ended the node: ${messageOf(error)}; the log has the details`);
+    process.exit(EXIT.failed);
+  });
+}
+
+/**
+ * logrotate sends SIGHUP for a new file, and what renews certificates does; a closing terminal sends it, too, and then
+ * means the node.
+ */
+function renewOnHangUp(
+  { logDestination, ownCertificate }: ServerConfig,
+  logging: Logging,
+  renewCertificates: () => void,
+): (() => void) | undefined {
+  const logsToFile = logDestination.kind === 'file';
+  if ((!logsToFile && ownCertificate === undefined) || process.stdin.isTTY) return undefined;
+  return () => {
+    try {
+      if (logsToFile) logging.reopen();
+    } catch (error) {
+      logging.logger('node').error({ error }, "the log file can't be opened anew; the old one stays in use");
+    }
+    renewCertificates();
+  };
+}
+
+const START_FAILURES: Readonly<Record<string, string>> = {
+  EACCES: 'this user may not do that: check the owner and permissions of --data-dir',
+  EPERM: 'this user may not do that: check the owner and permissions of --data-dir',
+  EROFS: 'the file system is read-only: choose another --data-dir',
+  ENOSPC: 'the disk is full: free space or choose another --data-dir',
+  ENOTDIR: '--data-dir must be a directory',
+  EEXIST: '--data-dir must be a directory',
+};
+
+function explainStartFailure(error: unknown): string {
+  const advice = START_FAILURES[String(codeOf(error))];
+  return advice === undefined ? messageOf(error) : `${messageOf(error)}; ${advice}`;
+}

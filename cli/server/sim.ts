@@ -1,0 +1,116 @@
+import type { Command } from 'commander';
+import type { Figures, Outcome, RunOptions } from '../../src/sim/index.js';
+import { environmentCommand, Settings } from '../io/options.js';
+import { EXIT, note, Output } from '../io/output.js';
+import { endWithNpm } from './stop-requests.js';
+
+const HELP = `Exits with 1 where a property did not hold, after printing the seed, the step,
+the property, and the command that shows it again.
+
+Examples:
+  $ flotilla sim --seeds 1..100
+  $ flotilla sim --seed 4711 --steps 100000`;
+
+const STEPS_MAX = 1_000_000_000;
+const PROGRESS_MS = 10_000;
+
+interface SeedRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** `flotilla sim`: the whole server on simulated disks, networks and clocks. */
+export function simCommand(): Command {
+  const command = environmentCommand(
+    'sim',
+    'run the server on simulated disks, networks and clocks, and check what it promises',
+    HELP,
+  )
+    .option('--seed <n>', 'one seed: the same number gives the same history')
+    .option('--seeds <a..b>', 'all seeds from a to b (default: 1..10)')
+    .option(
+      '--steps <n>',
+      'events to handle in each, before the faults end and the cluster has to recover (default: 20000)',
+    )
+    .option('--json', 'print one JSON object per seed')
+    .hook('preAction', endWithNpm);
+  return command.action(async () => {
+    const { runSeed, STEPS_DEFAULT } = await import('../../src/sim/index.js');
+    const settings = new Settings(command);
+    const range = seedsOf(settings);
+    const steps = settings.integer('steps', 1, STEPS_MAX) ?? STEPS_DEFAULT;
+    const output = new Output();
+    const failures = await simulate({ ...range, steps, json: settings.flag('json'), output }, runSeed);
+    if (failures > 0) process.exitCode = EXIT.failed;
+  });
+}
+
+export interface SimulateOptions extends SeedRange {
+  readonly steps: number;
+  readonly json: boolean;
+  readonly output: Pick<Output, 'write' | 'flush' | 'closed'>;
+}
+
+/** Runs all seeds, whatever the ones before have found. Resolves to the number of those that found something. */
+export async function simulate(
+  { first, last, steps, json, output }: SimulateOptions,
+  run: (options: RunOptions) => Promise<Outcome>,
+): Promise<number> {
+  const { addFigures, noFigures, SimulationFailure } = await import('../../src/sim/index.js');
+  const total = noFigures();
+  const beginMs = performance.now();
+  let toldMs = beginMs;
+  let ranSeeds = 0;
+  let ranSteps = 0;
+  let failures = 0;
+  const summary = (): string => {
+    const seconds = (performance.now() - beginMs) / 1000;
+    return `${ranSeeds} of ${last - first + 1} seeds, ${ranSteps} steps, ${Math.round(ranSteps / seconds)} a second`;
+  };
+  for (let seed = first; seed <= last && !output.closed; seed++) {
+    try {
+      const { figures, traceHash, steps: ran } = await run({ seed, steps });
+      addFigures(total, figures);
+      ranSteps += ran;
+      // The keys are a contract, here and below.
+      if (json) await print(output, `${JSON.stringify({ seed, steps: ran, traceHash, figures })}\n`);
+    } catch (error) {
+      if (!(error instanceof SimulationFailure)) throw error;
+      failures++;
+      const { step, property, message, replay } = error;
+      ranSteps += step;
+      const found = { seed, step, property, message, replay };
+      await print(output, json ? `${JSON.stringify(found)}\n` : `${message}\n\n`);
+    }
+    ranSeeds++;
+    // Now and then it tells how far a long run is.
+    if (seed === last || performance.now() - toldMs < PROGRESS_MS) continue;
+    toldMs = performance.now();
+    note(summary());
+  }
+  if (!json) await print(output, `${summary()}${failures > 0 ? `, ${failures} failed` : ''}\n${tableOf(total)}`);
+  return failures;
+}
+
+function seedsOf(settings: Settings): SeedRange {
+  const seed = settings.integer('seed', 0, 2 ** 31 - 1);
+  const text = settings.text('seeds');
+  if (seed !== undefined && text !== undefined)
+    return settings.refuse('seeds', 'give either one seed or a range of them');
+  if (seed !== undefined) return { first: seed, last: seed };
+  const found = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text ?? '1..10');
+  const [first, last] = [Number(found?.[1]), Number(found?.[2])];
+  if (found !== null && first <= last && last < 2 ** 31) return { first, last };
+  return settings.refuse('seeds', `${JSON.stringify(text)} is no range such as 1..100, of numbers below 2^31`);
+}
+
+function tableOf(figures: Figures): string {
+  return Object.entries(figures)
+    .map(([name, value]) => `  ${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`).padEnd(20)} ${value}\n`)
+    .join('');
+}
+
+async function print(output: SimulateOptions['output'], text: string): Promise<void> {
+  await output.write(text);
+  await output.flush();
+}

@@ -1,0 +1,275 @@
+import { readFile } from 'node:fs/promises';
+import { createInterface } from 'node:readline';
+import { Command } from 'commander';
+import {
+  DURATION_UNITS,
+  FlotillaError,
+  LIMITS,
+  messageOf,
+  parseQuantity,
+  SIZE_UNITS,
+  type Units,
+} from '../../src/base/index.js';
+import type {
+  ClientOptions,
+  EventSchema,
+  FlotillaClient,
+  Replica,
+  StreamChanges,
+  StreamInfo,
+  StreamSummary,
+} from '../../src/client/index.js';
+import { checkProducerName, checkStreamName, compileGlob } from '../../src/event/index.js';
+import { repeatedKey } from '../../src/wire/index.js';
+import { collect } from '../command-word.js';
+import { jsonText } from '../events/lines.js';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { printResult, tableOf, withProgress } from '../io/output.js';
+
+/** `flotilla stream …`: which streams there are, what they hold, how much is kept, and what events have to be. */
+export function streamCommand(): Command {
+  return new Command('stream')
+    .description('make, list, show and delete streams, and change what one keeps and takes in')
+    .addCommand(createCommand())
+    .addCommand(listCommand())
+    .addCommand(showCommand())
+    .addCommand(setCommand())
+    .addCommand(deleteCommand());
+}
+
+const CREATE_HELP = `Each stream has its own order, ids, groups and channels. Examples:
+  $ flotilla stream create orders
+  $ flotilla stream create logs --replicas 1 --max-age 7d
+  $ flotilla produce --stream orders -n /orders/1 -d '{"total":20}'`;
+
+function createCommand(): Command {
+  const command = addSettings(clientCommand('create', 'make a stream', CREATE_HELP).argument('<name>', 'the stream'))
+    .option('--replicas <n>', 'how many nodes have it (default: 3, or as many as there are)')
+    .option('--json', 'print the stream as one object');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    checkName(settings, name);
+    const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
+    const options = { replicas, ...settingsOf(settings) };
+    const create = (client: FlotillaClient): Promise<StreamSummary> =>
+      withProgress('creating the stream', () => client.createStream(name, options));
+    const created = await withClient(settings, create);
+    await printResult(settings.flag('json') ? created : `Created stream ${name}\n`);
+  });
+}
+
+function listCommand(): Command {
+  const help = 'Example:\n  $ flotilla stream list';
+  const command = clientCommand('list', 'print all streams of the cluster', help).option('--json', 'print one list');
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const streams = await withReader(settings, (client) => client.streams());
+    if (settings.flag('json')) return await printResult(streams);
+    const rows = streams.map(({ name, incarnation, actorIds }) => [name, incarnation, actorIds.join(', ')]);
+    await printResult(tableOf([['STREAM', 'INCARNATION', 'ACTORS'], ...rows]));
+  });
+}
+
+const DELETE_HELP = `All its events, groups and channels go, on every node; there is no way back.
+Asks on a terminal whether that is meant; elsewhere --yes says so.
+
+Example:
+  $ flotilla stream delete orders --yes`;
+
+function deleteCommand(): Command {
+  const command = clientCommand('delete', 'delete a stream with all that it holds', DELETE_HELP)
+    .argument('<name>', 'the stream')
+    .option('--yes', 'do not ask');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    checkName(settings, name);
+    await requireConsent(settings, `Delete stream ${name} with all its events?`);
+    await withClient(settings, (client) => client.deleteStream(name));
+    await printResult(`Deleted stream ${name}\n`);
+  });
+}
+
+/** Ends the command unless somebody says that it is meant. */
+async function requireConsent(settings: Settings, question: string): Promise<void> {
+  if (settings.flag('yes')) return;
+  if (!process.stdin.isTTY) settings.missing('yes', ': what is deleted is gone for good');
+  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  try {
+    const answer = await new Promise<string>((resolve) => {
+      // Ctrl-C and Ctrl-D close it without an answer.
+      terminal.once('close', () => resolve(''));
+      terminal.question(`${question} [y/N] `, resolve);
+    });
+    if (!/^y(es)?$/i.test(answer.trim())) throw new FlotillaError('CANCELLED', 'nothing was deleted');
+  } finally {
+    terminal.close();
+  }
+}
+
+function checkName(settings: Settings, name: string): void {
+  settings.checkedArgument('name', () => checkStreamName(name, 'name'));
+}
+
+const SHOW_HELP = `Examples:
+  $ flotilla stream show
+  $ flotilla stream show -H node2 --json`;
+
+function showCommand(): Command {
+  const command = clientCommand('show', 'print what a stream holds, where it is, and how much is kept', SHOW_HELP)
+    .argument('[name]', 'the stream (default: that of --stream)')
+    .option('--json', 'print one object');
+  return command.action(async (name: string | undefined) => {
+    const settings = new Settings(command);
+    const ask = (client: FlotillaClient): Promise<StreamInfo> =>
+      withProgress('asking for the stream', () => client.stream());
+    await print(settings, await withReader(settings, ask, streamNamed(settings, name)));
+  });
+}
+
+const BOUNDS = ['max-events', 'max-bytes', 'max-age'] as const;
+
+const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
+
+const COUNT_UNITS: Units = new Map([['', 1]]);
+
+const SET_HELP = `What is not named stays as it is. Older events are not delivered from then on, on
+no node; their disk space is free as soon as a whole segment of the log holds none
+that are kept. There is no way back: what was removed is gone.
+
+Events whose namespace matches GLOB are refused from then on unless their data is JSON
+that the schema in FILE allows (JSON Schema 2020-12); those that are there stay.
+
+Examples:
+  $ flotilla stream set --max-age 7d
+  $ flotilla stream set --max-events 1000000 --max-bytes none
+  $ flotilla stream set --schema '/orders/**=order.schema.json'
+  $ flotilla stream set --schema '/orders/**=none' --no-dead-letter`;
+
+function setCommand(): Command {
+  const about = 'change how much of a stream is kept, what its events have to be, and who may append';
+  const command = addSettings(clientCommand('set', about, SET_HELP))
+    .argument('[name]', 'the stream (default: that of --stream)')
+    .option('--schema <glob=file>', 'what events of these namespaces have to be; none: anything; repeatable', collect)
+    .option('--dead-letter', 'keep events that break a schema below /$dead, and tell their producer')
+    .option('--no-dead-letter', 'refuse them, and what was sent with them')
+    .option('--json', 'print the stream as one object');
+  return command.action(async (name: string | undefined) => {
+    const settings = new Settings(command);
+    if (!CHANGES.some((change) => settings.isGiven(change)))
+      settings.fail(`name what to change: --${CHANGES.join(', --')}`);
+    const changes = {
+      ...settingsOf(settings),
+      schemas: await schemasOf(settings),
+      deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
+    };
+    const change = (client: FlotillaClient): Promise<StreamInfo> =>
+      withProgress('changing the stream', () => client.setStream(changes));
+    await print(settings, await withClient(settings, change, streamNamed(settings, name)));
+  });
+}
+
+function addSettings(command: Command): Command {
+  return command
+    .option('--max-events <n>', 'keep so many events; none: no bound')
+    .option('--max-bytes <size>', 'keep so much of the log; none: no bound')
+    .option('--max-age <duration>', 'keep events for so long; none: no bound')
+    .option('--writer <name>', 'only the producer of this name may append; none: anybody may');
+}
+
+function settingsOf(settings: Settings): StreamChanges {
+  return {
+    maxEvents: boundOf(settings, 'max-events', COUNT_UNITS, 'a whole number'),
+    maxBytes: boundOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
+    maxAgeMs: boundOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
+    writer: writerOf(settings),
+  };
+}
+
+function writerOf(settings: Settings): string | null | undefined {
+  const name = settings.text('writer');
+  if (name === undefined || name === 'none') return name === undefined ? undefined : null;
+  settings.checked('writer', () => checkProducerName(name, 'writer'));
+  return name;
+}
+
+/** Undefined where the option is not given. */
+function boundOf(
+  settings: Settings,
+  name: (typeof BOUNDS)[number],
+  units: Units,
+  what: string,
+): number | null | undefined {
+  const text = settings.text(name);
+  if (text === undefined || text === 'none') return text === undefined ? undefined : null;
+  const value = parseQuantity(text, units);
+  if (value !== undefined && value >= 1 && Number.isSafeInteger(value)) return value;
+  return settings.refuse(name, `${JSON.stringify(text)} is neither ${what}, above 0, nor none`);
+}
+
+async function schemasOf(settings: Settings): Promise<Record<string, EventSchema | null>> {
+  const schemas = new Map<string, EventSchema | null>();
+  for (const text of settings.list('schema') ?? []) {
+    const equals = text.lastIndexOf('=');
+    const [glob, file] = [text.slice(0, equals), text.slice(equals + 1)];
+    if (equals < 1 || file === '') settings.refuse('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
+    settings.checked('schema', () => compileGlob(glob));
+    if (schemas.has(glob)) settings.refuse('schema', `${JSON.stringify(glob)} is there twice`);
+    schemas.set(glob, file === 'none' ? null : await schemaIn(settings, file));
+  }
+  return Object.fromEntries(schemas);
+}
+
+async function schemaIn(settings: Settings, file: string): Promise<EventSchema> {
+  try {
+    const text = jsonText(await readFile(file), file) ?? '';
+    const schema: unknown = JSON.parse(text);
+    const repeated = repeatedKey(text);
+    if (repeated !== undefined)
+      throw new Error(`the key ${JSON.stringify(repeated)} is there twice, and only one could count`);
+    // "null" in a request removes a schema.
+    if (schema === null) throw new Error('it is null; write none in place of the file to remove the schema');
+    return schema as EventSchema;
+  } catch (error) {
+    return settings.refuse('schema', `${file} holds no schema: ${messageOf(error)}`);
+  }
+}
+
+/** The argument beats --stream. */
+function streamNamed(settings: Settings, name: string | undefined): ClientOptions {
+  if (name === undefined) return {};
+  settings.checkedArgument('name', () => checkStreamName(name, 'name'));
+  return { stream: name };
+}
+
+async function print(settings: Settings, info: StreamInfo): Promise<void> {
+  await printResult(settings.flag('json') ? info : textOf(info));
+}
+
+function replicaText({ actorId, leader, voter, lag }: Replica): string {
+  const role = voter ? 'follower' : 'learner';
+  return leader ? `actor ${actorId}, leader` : `actor ${actorId}, ${role}, lag ${lag ?? 'unknown'}`;
+}
+
+function textOf(info: StreamInfo): string {
+  const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas } = info;
+  const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters, writer } = settings;
+  const rows: [string, string][] = [
+    ['stream', name],
+    ['incarnation', incarnation],
+    ['first id', firstId ?? 'none'],
+    ['last id', lastId ?? 'none'],
+    ['events', String(events)],
+    ['stored here', `${storedBytes} bytes, after log index ${beginIndex}`],
+    ...replicas.map((replica): [string, string] => ['replica', replicaText(replica)]),
+    ['max events', maxEvents === null ? 'none' : String(maxEvents)],
+    ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],
+    ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],
+    ...Object.entries(schemas).map(([glob, schema]): [string, string] => [
+      'schema',
+      `${glob} ${JSON.stringify(schema)}`,
+    ]),
+    ...(deadLetters ? ([['dead letters', 'kept']] as [string, string][]) : []),
+    ...(writer === null ? [] : ([['writer', writer]] as [string, string][])),
+  ];
+  return rows.map(([title, value]) => `${title.padEnd(13)}${value}\n`).join('');
+}

@@ -1,0 +1,60 @@
+import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { formatEventId } from '../../event/index.js';
+import type { EventUseCases, NewBatch, ProduceAnswer, ProducerStream } from '../../service/index.js';
+import type { Answer, Request, Send } from '../routes/route.js';
+import { problemOf } from '../server/problem.js';
+import { eventIn } from './event-texts.js';
+import { type JsonText, NDJSON_TYPE } from './json-texts.js';
+
+/** Each event is a batch of its own, and has a line of the answer, which comes while others are still being sent. */
+export function appendEach(events: EventUseCases, { names, body, caller }: Request, type: string): Answer {
+  const { stream = '' } = names;
+  const heldBytes = new Map<string, number>();
+  const receive: ProducerStream['receive'] = (onBatch) =>
+    body.eachText(type, (text) => {
+      const requestId = String(text.number);
+      heldBytes.set(requestId, text.bytes);
+      return onBatch({ requestId, batch: loneBatch(text, type, stream) });
+    });
+  const run = async (send: Send): Promise<void> => {
+    let isBegun = false;
+    const answer: ProducerStream['answer'] = (outcome) => {
+      if (outcome.kind === 'leader') return undefined;
+      isBegun = true;
+      body.memory.release(heldBytes.get(outcome.requestId) ?? 0);
+      heldBytes.delete(outcome.requestId);
+      return send(lineOf(resultToJson(outcome)));
+    };
+    try {
+      await events.produce(caller, { receive, answer });
+    } catch (error) {
+      // Before the first result the whole request is refused. Later a last line says why there are no more of them.
+      if (!isBegun || !(error instanceof FlotillaError)) throw error;
+      await send(lineOf(problemOf(error)));
+    }
+  };
+  return { status: 200, contentType: NDJSON_TYPE, body: run, heartbeat: '\n' };
+}
+
+function lineOf(result: Readonly<Record<string, unknown>>): string {
+  return `${JSON.stringify(result)}\n`;
+}
+
+/** What is wrong with one event does not concern the others. */
+function loneBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
+  try {
+    const { event, isDurable } = eventIn(text, type);
+    if (!isDurable) throw invalidArgument('durable: atomic=false is for events that are stored; leave it out');
+    return { stream, content: { kind: 'events', events: [event] } };
+  } catch (error) {
+    if (error instanceof FlotillaError) return error;
+    throw error;
+  }
+}
+
+function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Record<string, unknown> {
+  const line = Number(outcome.requestId);
+  if (outcome.kind === 'failure') return { line, ...problemOf(outcome.failure) };
+  const { firstId, deadLetters } = outcome.receipt;
+  return { line, id: formatEventId(firstId), ...(deadLetters.length > 0 && { isDeadLetter: true }) };
+}

@@ -1,0 +1,159 @@
+import { isUtf8 } from 'node:buffer';
+import { createHash } from 'node:crypto';
+import type { IncomingHttpHeaders } from 'node:http';
+import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { type ConditionTerms, formatEventId, type ProducerStamp, parseEventId } from '../../event/index.js';
+import {
+  type BatchContent,
+  type EventUseCases,
+  firstSentAfter,
+  type NewBatch,
+  type Receipt,
+} from '../../service/index.js';
+import { isCloudEvent, newEventFromHeaders, type SentEvent } from '../../wire/index.js';
+import { checkValue, type Schema } from '../openapi/schema.js';
+import { type Answer, json, type Request } from '../routes/route.js';
+import { appendEach } from './append-each.js';
+import { EVENT_TYPES, eventIn } from './event-texts.js';
+import type { JsonText } from './json-texts.js';
+
+export const CONDITION = {
+  type: 'object',
+  properties: {
+    globs: { type: 'array', items: { type: 'string' } },
+    exclude: { type: 'array', items: { type: 'string' } },
+    types: { type: 'array', items: { type: 'string' } },
+    after: { type: 'string', description: 'only events behind this one count' },
+  },
+  required: ['globs'],
+} as const satisfies Schema;
+
+export interface AppendQuery {
+  readonly atomic?: boolean;
+  readonly firstSentMsAgo?: number;
+}
+
+/** Appends what the body holds: as one batch, or each event by itself. */
+export async function append(events: EventUseCases, request: Request, query: AppendQuery): Promise<Answer> {
+  const conditions = conditionsIn(request.headers);
+  const key = request.headers['idempotency-key'];
+  if (query.atomic === false) {
+    if (conditions.length > 0 || key !== undefined || isCloudEvent(request.headers))
+      throw invalidArgument(
+        'atomic: append-condition, idempotency-key and ce-specversion go with one batch; leave out atomic=false',
+      );
+    return appendEach(events, request, request.body.typeAmong(EVENT_TYPES));
+  }
+  const { stream = '' } = request.names;
+  const stamped = stampFor(key, request, query);
+  const { content, isDurable } = contentOf(await eventsIn(request));
+  if (!isDurable) {
+    if (conditions.length > 0 || key !== undefined)
+      throw invalidArgument('durable: append-condition and idempotency-key go with events that are stored');
+    return json(200, { nodes: await events.publish(request.caller, { stream, content }) });
+  }
+  try {
+    return json(201, receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
+  } catch (error) {
+    throw key === undefined ? error : inTermsOfKeys(error);
+  }
+}
+
+/** The events of one call are stored, or none of them is. */
+export function contentOf(sent: readonly SentEvent[]): {
+  readonly content: BatchContent;
+  readonly isDurable: boolean;
+} {
+  const isDurable = sent.every((each) => each.isDurable);
+  if (!isDurable && sent.some((each) => each.isDurable))
+    throw invalidArgument('durable: some of the events are to be stored, and some are not: send them apart');
+  return { content: { kind: 'events', events: sent.map(({ event }) => event) }, isDurable };
+}
+
+/** What the objects of an event take, and those of a pair of its metadata: often ten times as much as their JSON. */
+const EVENT_BYTES = 400;
+const PAIR_BYTES = 80;
+
+async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
+  if (isCloudEvent(headers)) return [{ event: newEventFromHeaders(headers, await body.bytes()), isDurable: true }];
+  const type = body.typeAmong(EVENT_TYPES);
+  const events: SentEvent[] = [];
+  const take = (text: JsonText): Promise<void> | undefined => {
+    if (events.length === LIMITS.httpBatchEvents)
+      throw invalidArgument(
+        `events: there are more than the ${LIMITS.httpBatchEvents} of a batch over HTTP: send several, or atomic=false`,
+      );
+    const sent = eventIn(text, type);
+    events.push(sent);
+    return body.memory.hold(EVENT_BYTES + PAIR_BYTES * (sent.event.metadata?.size ?? 0));
+  };
+  await body.eachText(type, take, LIMITS.httpBatchBytes);
+  return events;
+}
+
+export function receiptToJson({ firstId, lastId, deadLetters, ...receipt }: Receipt): Record<string, unknown> {
+  const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
+  return { ...ids, ...receipt, ...(deadLetters.length > 0 && { deadLetters }) };
+}
+
+/** The header comes once for each condition, of which Node.js makes one with commas between them. */
+function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
+  const text = headers['append-condition'];
+  if (text === undefined) return [];
+  let values: unknown;
+  try {
+    values = JSON.parse(`[${decodeHeader(String(text))}]`);
+  } catch (cause) {
+    throw invalidArgument(`append-condition: not JSON, such as {"globs":["/users/ann"]}: ${messageOf(cause)}`, {
+      cause,
+    });
+  }
+  return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition').map(
+    ({ after, ...terms }, at) => ({
+      ...terms,
+      after: after === undefined ? undefined : parseEventId(after, `append-condition[${at}].after`),
+    }),
+  );
+}
+
+/** Node.js decodes headers as Latin-1. That suits `fetch`, but curl and most other clients send UTF-8. */
+function decodeHeader(latin1: string): string {
+  const bytes = Buffer.from(latin1, 'latin1');
+  return isUtf8(bytes) ? bytes.toString('utf8') : latin1;
+}
+
+const KEY_LENGTH_MAX = 255;
+const PRODUCER_BITS = 53;
+
+/**
+ * A key makes the batch the only one of a producer, whose id is made of the key and of who sends it: so the stream
+ * knows it again, as it does that of any producer.
+ */
+function stampFor(
+  key: string | string[] | undefined,
+  { caller, sentAfterMs }: Request,
+  { firstSentMsAgo = 0 }: AppendQuery,
+): Pick<NewBatch, 'stamp' | 'firstSentAfterMs'> {
+  if (key === undefined) return {};
+  if (typeof key !== 'string' || key === '' || key.length > KEY_LENGTH_MAX)
+    throw invalidArgument(`idempotency-key: write 1 to ${KEY_LENGTH_MAX} characters`);
+  const digest = createHash('sha256')
+    .update(JSON.stringify([caller.principal, key]))
+    .digest();
+  const producer = Number(BigInt.asUintN(PRODUCER_BITS, digest.readBigUInt64LE())) || 1;
+  const stamp: ProducerStamp = { producer, epoch: 1, sequence: 1 };
+  return { stamp, firstSentAfterMs: firstSentAfter(firstSentMsAgo, { sentAfterMs }) };
+}
+
+const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
+  SEQUENCE_REUSED: 'it came with other events before; these were not appended',
+  PRODUCER_EXPIRED:
+    'the stream may have forgotten it: nothing was appended now, and whether the events are there already is not known',
+};
+
+/** The stream takes a key for a producer, and its refusals speak of one: the caller knows only the key. */
+function inTermsOfKeys(error: unknown): unknown {
+  const why = error instanceof FlotillaError ? KEY_FAILURES[error.code] : undefined;
+  if (!(error instanceof FlotillaError) || why === undefined) return error;
+  return new FlotillaError(error.code, `idempotency-key: ${why}`, { cause: error });
+}

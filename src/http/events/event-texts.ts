@@ -1,0 +1,15 @@
+import { newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../wire/index.js';
+import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.js';
+
+export const CLOUD_EVENT_TYPE = 'application/cloudevents+json';
+export const CLOUD_EVENTS_TYPE = 'application/cloudevents-batch+json';
+
+/** Content types in which events come. */
+export const EVENT_TYPES: readonly string[] = [JSON_TYPE, NDJSON_TYPE, CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE];
+
+/** One event of a body of this type. Throws INVALID_ARGUMENT, which says where it stands. */
+export function eventIn({ text, number }: JsonText, type: string): SentEvent {
+  const field = type === NDJSON_TYPE ? `line ${number}` : `events[${number - 1}]`;
+  const isOurs = type === JSON_TYPE || type === NDJSON_TYPE;
+  return isOurs ? sentEventFromJson(text, field) : { event: newEventFromCloudEvent(text, field), isDurable: true };
+}

@@ -1,0 +1,187 @@
+import { isUtf8 } from 'node:buffer';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+
+export const JSON_TYPE = 'application/json';
+/** A JSON text on each line. */
+export const NDJSON_TYPE = 'application/x-ndjson';
+
+/** One of many JSON texts. */
+export interface JsonText {
+  readonly text: string;
+  /** Which one it is, from 1 on: the line, or the element of the array. */
+  readonly number: number;
+  /** What it takes of the body, with what stands between it and the one before. */
+  readonly bytes: number;
+  /** Nothing but blank lines, which mean nothing. */
+  readonly isBlank?: true;
+}
+
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const COMMA = 0x2c;
+const LINE_FEED = 0x0a;
+const [OPENING_BRACKET, CLOSING_BRACKET] = [0x5b, 0x5d];
+const [OPENING_BRACE, CLOSING_BRACE] = [0x7b, 0x7d];
+const SPACE = 0x20;
+const isSpace = (byte: number): boolean => byte === SPACE || byte === LINE_FEED || byte === 0x0d || byte === 0x09;
+
+/** Cuts what arrives piece by piece into texts, which JSON.parse takes one by one: a large body holds nobody up. */
+export interface JsonCutter {
+  /** The texts that end in this piece. Throws MESSAGE_TOO_LARGE where one is too long, and INVALID_ARGUMENT. */
+  take(piece: Uint8Array): Generator<JsonText, void, void>;
+  /** The text that ends with the body. */
+  end(): Generator<JsonText, void, void>;
+}
+
+/** What has arrived of the next text. It is copied together: a body may come byte by byte. */
+export class PendingText {
+  private buffer = Buffer.allocUnsafe(PENDING_BYTES);
+  private length = 0;
+  /** Of the last text. */
+  number = 0;
+
+  get isEmpty(): boolean {
+    return this.length === 0;
+  }
+
+  /** Valid until more is added. */
+  get bytes(): Buffer {
+    return this.buffer.subarray(0, this.length);
+  }
+
+  /** Throws MESSAGE_TOO_LARGE. */
+  add(piece: Uint8Array): void {
+    const length = this.length + piece.byteLength;
+    if (length > LIMITS.httpEventBytes)
+      throw new FlotillaError(
+        'MESSAGE_TOO_LARGE',
+        `an event takes more than the ${LIMITS.httpEventBytes} bytes of JSON that it may have over HTTP: use gRPC`,
+      );
+    if (length > this.buffer.byteLength) {
+      const { buffer } = this;
+      this.buffer = Buffer.allocUnsafe(2 * length);
+      buffer.copy(this.buffer, 0, 0, this.length);
+    }
+    this.buffer.set(piece, this.length);
+    this.length = length;
+  }
+
+  /** `separators`: how many bytes behind it were neither its own nor the next one's. */
+  cut(separators = 0): JsonText {
+    const { bytes } = this;
+    if (!isUtf8(bytes)) throw invalidArgument('body: it is not UTF-8');
+    const text = { text: bytes.toString('utf8'), number: ++this.number, bytes: bytes.byteLength + separators };
+    this.length = 0;
+    if (this.buffer.byteLength > PENDING_BYTES) this.buffer = Buffer.allocUnsafe(PENDING_BYTES);
+    return text;
+  }
+}
+
+const PENDING_BYTES = 4096;
+
+/** Lines, each a text. However many blank ones are one: compressed they cost who sends them nothing. */
+export class LineCutter implements JsonCutter {
+  private readonly pending = new PendingText();
+
+  *take(piece: Uint8Array): Generator<JsonText, void, void> {
+    for (let from = 0; from < piece.byteLength; ) {
+      const begin = this.pending.isEmpty ? this.passBlank(piece, from) : from;
+      if (begin > from) yield { text: '', number: this.pending.number, bytes: begin - from, isBlank: true };
+      const end = piece.indexOf(LINE_FEED, begin);
+      this.pending.add(piece.subarray(begin, end === -1 ? undefined : end));
+      if (end === -1) return;
+      yield this.pending.cut(1);
+      from = end + 1;
+    }
+  }
+
+  *end(): Generator<JsonText, void, void> {
+    if (!this.pending.isEmpty) yield this.pending.cut();
+  }
+
+  /** Position of the next line that has something. */
+  private passBlank(piece: Uint8Array, from: number): number {
+    let at = from;
+    for (let byte = piece[at]; byte !== undefined && isSpace(byte); byte = piece[++at])
+      if (byte === LINE_FEED) this.pending.number++;
+    return at;
+  }
+}
+
+/** One text, or the elements of an array. Whatever else is wrong with them JSON.parse says. */
+export class ValueCutter implements JsonCutter {
+  private readonly pending = new PendingText();
+  /** How many brackets and braces are open, that around all elements included. */
+  private depth = 0;
+  private state: 'before' | 'value' | 'elements' | 'behind' = 'before';
+  private inString = false;
+  private escaped = false;
+  /** An element of the array has begun, or must follow because there was a comma. */
+  private isExpected = false;
+
+  *take(piece: Uint8Array): Generator<JsonText, void, void> {
+    const { length } = piece;
+    let from = 0;
+    for (let at = 0; at < length && this.state !== 'value'; at++) {
+      if (this.inString) at = this.passString(piece, at);
+      const byte = piece[at] ?? SPACE;
+      if (!isSpace(byte)) {
+        const isEnd = this.onByte(byte);
+        if (isEnd === undefined) continue;
+        if (isEnd) {
+          this.pending.add(piece.subarray(from, at));
+          yield this.pending.cut(1);
+        }
+        from = at + 1;
+      }
+    }
+    if (this.state !== 'behind') this.pending.add(piece.subarray(from));
+  }
+
+  *end(): Generator<JsonText, void, void> {
+    if (this.state === 'elements') throw invalidArgument('body: it ends within an array');
+    if (this.state !== 'behind') yield this.pending.cut();
+  }
+
+  /** Position behind its closing quote, or behind the piece. Most of a large body is strings. */
+  private passString(piece: Uint8Array, from: number): number {
+    let { escaped } = this;
+    const { length } = piece;
+    for (let at = from; at < length; at++) {
+      const byte = piece[at];
+      if (escaped) escaped = false;
+      else if (byte === BACKSLASH) escaped = true;
+      else if (byte === QUOTE) {
+        this.inString = false;
+        this.escaped = false;
+        return at + 1;
+      }
+    }
+    this.escaped = escaped;
+    return length;
+  }
+
+  /** Whether a text ends before this byte; undefined where it is a part of one. */
+  private onByte(byte: number): boolean | undefined {
+    if (this.state === 'behind') throw invalidArgument('body: something follows the array');
+    if (this.state === 'before') {
+      this.state = byte === OPENING_BRACKET ? 'elements' : 'value';
+      this.depth = 1;
+      return this.state === 'elements' ? false : undefined;
+    }
+    if (this.depth === 1 && byte === COMMA) {
+      this.isExpected = true;
+      return true;
+    }
+    if (this.depth === 1 && byte === CLOSING_BRACKET) {
+      this.state = 'behind';
+      return this.isExpected;
+    }
+    this.isExpected = true;
+    if (byte === QUOTE) this.inString = true;
+    else if (byte === OPENING_BRACKET || byte === OPENING_BRACE) this.depth++;
+    else if ((byte === CLOSING_BRACKET || byte === CLOSING_BRACE) && --this.depth === 0)
+      throw invalidArgument('body: a brace is closed that was not opened');
+    return undefined;
+  }
+}

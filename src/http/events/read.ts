@@ -1,0 +1,223 @@
+import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { type Event, formatEventId } from '../../event/index.js';
+import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
+import type { Heard } from '../../stream/index.js';
+import {
+  cloudEventSource,
+  cloudEventToJson,
+  eventToJson,
+  nonDurableToJson,
+  parsePointInTime,
+} from '../../wire/index.js';
+import type { QueryOf } from '../openapi/schema.js';
+import { type Answer, JsonList, type Request, type Send } from '../routes/route.js';
+import { CLOUD_EVENTS_TYPE } from './event-texts.js';
+import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
+
+export const EVENT_STREAM_TYPE = 'text/event-stream';
+
+const TEXTS = { type: 'array', items: { type: 'string' } } as const;
+const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax } as const;
+
+export const READ_QUERY = {
+  glob: { ...TEXTS, description: 'namespaces, such as /orders/**; any of these' },
+  exclude: { ...TEXTS, description: 'and none of these' },
+  ignoreCase: { type: 'boolean', description: 'of namespaces' },
+  type: { ...TEXTS, description: 'any of these' },
+  where: { ...TEXTS, description: 'all of these, such as data.total >= 100' },
+  channel: { type: 'string', description: 'what this channel selects, in place of the above' },
+  startAfter: { type: 'string', description: 'begin behind this event' },
+  incarnation: { type: 'string', description: 'of the stream that the ids are from: another one is refused' },
+  endBefore: { type: 'string', description: 'end before this event' },
+  since: {
+    type: 'string',
+    description: 'only what was appended then or later: ISO 8601, UTC milliseconds, or 15m ago',
+  },
+  until: { type: 'string', description: 'only what was appended earlier' },
+  backwards: { type: 'boolean', description: 'the newest event first' },
+  last: { ...COUNT, description: 'begin with the last so many' },
+  fromNow: { type: 'boolean', description: 'of an event stream: only what comes from now on' },
+  limit: { ...COUNT, description: `so many events; of a page ${LIMITS.httpPageEvents}, unless it says otherwise` },
+} as const;
+
+export const EVENTS_QUERY = {
+  ...READ_QUERY,
+  total: { type: 'boolean', description: 'of a page as JSON: count its events and those of all pages behind it' },
+} as const;
+
+type ReadQuery = QueryOf<typeof EVENTS_QUERY>;
+
+export function acceptsEventStream({ accept = '' }: Request['headers']): boolean {
+  return accept.toLowerCase().includes(EVENT_STREAM_TYPE);
+}
+
+/** Whether a request looks like that of a browser's `EventSource`, which sends one of these headers or both. */
+export function isEventSource(headers: Request['headers']): boolean {
+  return acceptsEventStream(headers) && ('last-event-id' in headers || headers['cache-control'] === 'no-cache');
+}
+
+/** Events in the form that the caller accepts. */
+export function read(events: EventUseCases, request: Request, query: ReadQuery): Answer {
+  const accepted = (request.headers.accept ?? '').toLowerCase();
+  if (acceptsEventStream(request.headers)) return eventStream(events, request, query);
+  const { caller, signal } = request;
+  const terms = { ...readOf(request.names, query), limit: query.limit ?? LIMITS.httpPageEvents };
+  if (accepted.includes(CLOUD_EVENTS_TYPE))
+    return {
+      status: 200,
+      contentType: CLOUD_EVENTS_TYPE,
+      body: (send) => sendCloudEvents(events, request, terms, send),
+    };
+  if (!accepted.includes(NDJSON_TYPE))
+    return {
+      status: 200,
+      contentType: JSON_TYPE,
+      body: (send) => sendPage(events, request, { ...terms, total: query.total }, send),
+    };
+  const sinkOf = (send: Send): ReadSink => ({
+    whenOpen: send.whenOpen,
+    send: (part) => (part.kind === 'events' ? send(part.events.map(lineOf).join('')) : undefined),
+  });
+  const body = (send: Send): Promise<void> => events.readInto(caller, terms, sinkOf(send), signal);
+  return { status: 200, contentType: NDJSON_TYPE, body };
+}
+
+function lineOf(event: Event): string {
+  return `${JSON.stringify(eventToJson(event))}\n`;
+}
+
+export function readOf({ stream = '' }: Request['names'], query: ReadQuery): ReadRequest {
+  const { glob: globs = [], exclude, ignoreCase, type: types, where, since, until, channel = '' } = query;
+  const { startAfter = '', endBefore = '', backwards = false, last = 0, fromNow = false, limit = 0 } = query;
+  return {
+    stream,
+    filter: { globs, exclude, ignoreCase, types, where },
+    channel,
+    incarnation: query.incarnation ?? '',
+    startAfter,
+    endBefore,
+    sinceMs: timeOf(since, 'since'),
+    untilMs: timeOf(until, 'until'),
+    backwards,
+    last,
+    fromNow,
+    limit,
+  };
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function timeOf(text: string | undefined, field: string): number | undefined {
+  if (text === undefined) return undefined;
+  try {
+    return parsePointInTime(text, Date.now());
+  } catch (cause) {
+    throw invalidArgument(`${field}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** Sends one page, and the path of the next where there may be one. */
+async function sendPage(
+  events: EventUseCases,
+  { caller, signal, query }: Request,
+  { total = false, ...terms }: ReadRequest & { readonly limit: number; readonly total: boolean | undefined },
+  send: Send,
+): Promise<void> {
+  const list = new JsonList('events', send);
+  let count = 0;
+  let lastId = '';
+  let incarnation = '';
+  const sink: ReadSink = {
+    whenOpen: send.whenOpen,
+    send: (part) => {
+      if (part.kind === 'started') ({ incarnation } = part);
+      if (part.kind !== 'events') return undefined;
+      const page = part.events.slice(0, Math.max(0, terms.limit - count)).map(eventToJson);
+      count += part.events.length;
+      lastId = page.at(-1)?.id ?? lastId;
+      return list.add(page);
+    },
+  };
+  await events.readInto(caller, total ? { ...terms, limit: 0 } : terms, sink, signal);
+  const next = new URLSearchParams(query);
+  next.delete('last');
+  next.delete('total');
+  next.set(terms.backwards === true ? 'endBefore' : 'startAfter', lastId);
+  next.set('incarnation', incarnation);
+  await list.end({
+    incarnation,
+    next: count < terms.limit ? undefined : `/v1/streams/${terms.stream}/events?${next}`,
+    total: total ? count : undefined,
+  });
+}
+
+/** Sends an array; the next page begins behind the `flotillaid` of the last one. */
+async function sendCloudEvents(
+  events: EventUseCases,
+  { caller, signal }: Request,
+  terms: ReadRequest,
+  send: Send,
+): Promise<void> {
+  let source = '';
+  let before = '[';
+  const sink: ReadSink = {
+    whenOpen: send.whenOpen,
+    send: (part) => {
+      if (part.kind === 'started') source = cloudEventSource(part.incarnation);
+      if (part.kind !== 'events' || part.events.length === 0) return undefined;
+      const text = before + part.events.map((event) => cloudEventToJson(eventToJson(event), source)).join(',\n');
+      before = ',\n';
+      return send(text);
+    },
+  };
+  await events.readInto(caller, terms, sink, signal);
+  await send(before === '[' ? '[]\n' : ']\n');
+}
+
+/**
+ * All there is and will be, as browsers read it (`EventSource`). They dial anew with the id of the last event that they
+ * had, and the query that they began with.
+ */
+function eventStream(events: EventUseCases, request: Request, query: ReadQuery): Answer {
+  const lastId = request.headers['last-event-id'];
+  const isResumed = typeof lastId === 'string' && lastId !== '';
+  const begin = { ...readOf(request.names, query), tail: true, nonDurable: true };
+  const terms = isResumed
+    ? { ...begin, startAfter: lastId === NO_EVENT ? '' : lastId, last: 0, fromNow: false }
+    : begin;
+  const sinkOf = (send: Send): ReadSink => ({
+    whenOpen: send.whenOpen,
+    send: (part) => {
+      // An id without data is no event, and where to go on if the connection breaks before the first one.
+      if (part.kind === 'started')
+        return send(terms.fromNow ? `id: ${part.endId ? formatEventId(part.endId) : NO_EVENT}\n\n` : BEAT);
+      if (part.kind === 'non-durable') return send(textOfNonDurable(part));
+      return part.kind === 'events' ? send(messagesOf(part.events)) : undefined;
+    },
+  });
+  const body = (send: Send): Promise<void> => events.readInto(request.caller, terms, sinkOf(send), request.signal);
+  return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: BEAT };
+}
+
+/** The position of a reader that began "from now" while the stream had no event. */
+const NO_EVENT = '0';
+
+/** A comment. */
+const BEAT = ':\n\n';
+
+/** Tails that select the same are given the same array. */
+const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
+
+function messagesOf(events: readonly Event[]): Uint8Array {
+  const textOf = (event: Event): string => `id: ${formatEventId(event.id)}\ndata: ${lineOf(event)}\n`;
+  const messages = MESSAGES.get(events) ?? Buffer.from(events.map(textOf).join(''));
+  MESSAGES.set(events, messages);
+  return messages;
+}
+
+/** Messages with a name of their own: `onmessage` hears nothing of them. Without ids they move no position. */
+function textOfNonDurable({ events, dropped }: Heard): string {
+  const before = dropped === 0 ? '' : `event: dropped\ndata: {"count":${dropped}}\n\n`;
+  return (
+    before + events.map((event) => `event: non-durable\ndata: ${JSON.stringify(nonDurableToJson(event))}\n\n`).join('')
+  );
+}

@@ -1,0 +1,184 @@
+/** What the routes answer, for the OpenAPI document. test/cluster/api/http-properties.test.ts holds a node to it. */
+import { ACTIONS } from '../../base/index.js';
+import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
+import { EVENT } from './event-json-schema.js';
+import type { Schema } from './schema.js';
+
+type Keys = Readonly<Record<string, Schema>>;
+
+function object(always: Keys, sometimes: Keys = {}): Schema {
+  return { type: 'object', properties: { ...always, ...sometimes }, required: Object.keys(always) };
+}
+
+export const listOf = (items: Schema): Schema => ({ type: 'array', items });
+const text = (description: string): Schema => ({ type: 'string', description });
+const count = (description: string): Schema => ({ type: 'integer', description });
+
+const TEXT: Schema = { type: 'string' };
+const TEXTS = listOf(TEXT);
+const COUNT: Schema = { type: 'integer' };
+const FLAG: Schema = { type: 'boolean' };
+const ID = text('of an event: 25 digits');
+const TIME = text('ISO 8601, UTC');
+const INCARNATION = text('another one when the stream is made anew, restored or recovered');
+const SECRET = text('it is told this once');
+const NEXT = text('the path of the next page; absent on the last');
+const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
+const FILTER = object({ globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG });
+
+const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
+
+export const NOTHING = object({});
+
+// Failures
+
+const FAILURE = { status: COUNT, code: text('one of docs/errors.md'), detail: TEXT };
+const HINTS = { leader: text('HOST:PORT of its gRPC port'), retryAfterMs: count('when a rate limit allows more') };
+
+export const PROBLEM: Schema = { ...object({ type: TEXT, title: TEXT, ...FAILURE }, HINTS), description: 'RFC 9457' };
+
+// Events
+
+export const APPENDED: Schema = {
+  anyOf: [
+    object(
+      { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
+      { deadLetters: listOf(count('position in the batch, from 0')) },
+    ),
+    object({ nodes: count('of events that are not stored: so many nodes took them for a listener') }),
+  ],
+};
+
+export const APPENDED_LINE: Schema = {
+  anyOf: [object({ line: COUNT, id: ID }, { isDeadLetter: FLAG }), object(FAILURE, { line: COUNT, ...HINTS })],
+};
+
+export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, { next: NEXT, total: COUNT });
+
+export const TRACE = object({
+  events: listOf(object({ id: ID, timestamp: TIME, namespace: TEXT, depth: COUNT }, { parentId: ID, type: TEXT })),
+  truncated: FLAG,
+});
+
+// Streams
+
+const BOUND: Schema = { type: ['integer', 'null'] };
+const TEXT_OR_NONE: Schema = { type: ['string', 'null'] };
+const LAG: Schema = { type: ['integer', 'null'], description: 'log entries; null where no leader could be asked' };
+
+export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
+export const STREAMS = page('streams', STREAM_SUMMARY);
+
+export const STREAM = object({
+  name: TEXT,
+  incarnation: INCARNATION,
+  settings: object({
+    maxEvents: BOUND,
+    maxBytes: BOUND,
+    maxAgeMs: BOUND,
+    schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
+    deadLetters: FLAG,
+    writer: TEXT_OR_NONE,
+  }),
+  firstId: TEXT_OR_NONE,
+  lastId: TEXT_OR_NONE,
+  nextCounter: COUNT,
+  events: COUNT,
+  storedBytes: count('on the node that answers'),
+  beginIndex: count('the log of that node begins after this index'),
+  replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
+});
+
+export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
+
+export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('index in the log') });
+export const CHANNELS = page('channels', CHANNEL);
+
+// Groups and webhooks
+
+const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
+const PROGRESS = {
+  lag: count('events that are not settled yet'),
+  acknowledged: COUNT,
+  redelivered: COUNT,
+  parked: count('events that are parked now'),
+  skipped: count('events that retention took first'),
+};
+
+export const GROUP = object({
+  name: TEXT,
+  settings: object({ ...DELIVERING, ackTimeoutMs: COUNT, maxInFlight: COUNT, maxInFlightPerMember: COUNT }),
+  generation: count('raised by each reset'),
+  ...PROGRESS,
+  inFlight: COUNT,
+  members: listOf(object({ address: TEXT, inFlight: COUNT })),
+});
+export const GROUPS = page('groups', GROUP);
+export const DELIVERIES = object({ deliveries: listOf(object({ deliveryId: COUNT, attempt: COUNT, event: EVENT })) });
+export const PARKED = page('parked', object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME }));
+export const UNPARKED = object({ count: COUNT });
+
+const WEBHOOK_KEYS: Keys = {
+  name: TEXT,
+  url: TEXT,
+  pausedFor: text('why nothing is sent; empty: it runs'),
+  format: { type: 'string', enum: WEBHOOK_FORMATS },
+  timeoutMs: COUNT,
+  onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
+  maxRedirects: COUNT,
+  maxPerMinute: count('requests; 0: no limit'),
+  ...DELIVERING,
+  ...PROGRESS,
+};
+
+export const WEBHOOK = object(WEBHOOK_KEYS);
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET });
+export const WEBHOOKS = page('webhooks', WEBHOOK);
+
+export const ATTEMPT = object({
+  id: text('of the event'),
+  at: TIME,
+  attempt: COUNT,
+  tookMs: COUNT,
+  status: count('0: there was no answer'),
+  error: TEXT,
+  answer: text('its first KiB'),
+});
+export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
+
+// Access and the cluster
+
+const PERMISSION = object({ actions: listOf({ type: 'string', enum: ACTIONS }), streams: TEXTS, namespaces: TEXTS });
+const ACCOUNT_KEYS = { name: TEXT, permissions: listOf(PERMISSION), rateLimits: TEXTS, created: TIME };
+
+export const ACCOUNT = object(ACCOUNT_KEYS);
+export const KEY_WITH_SECRET = object({ ...ACCOUNT_KEYS, secret: SECRET });
+export const NEW_SECRET = object({ secret: SECRET });
+export const KEYS = page('keys', ACCOUNT);
+export const USERS = page('users', ACCOUNT);
+export const TOKEN = object({ token: TEXT, expires: TIME });
+
+const NODE = object({
+  actorId: COUNT,
+  address: TEXT,
+  reachable: FLAG,
+  version: TEXT,
+  role: { ...text('in the stream "default"'), enum: ['leader', 'follower', 'candidate', 'learner', 'unknown'] },
+  term: COUNT,
+  commitIndex: COUNT,
+  lastIndex: COUNT,
+  lag: COUNT,
+  streams: COUNT,
+  ledStreams: COUNT,
+  leaderlessStreams: COUNT,
+  storedBytes: COUNT,
+  drained: FLAG,
+  away: FLAG,
+});
+
+export const CLUSTER = object({
+  clusterId: TEXT,
+  actorId: count('of the node that answers'),
+  activeVersion: COUNT,
+  nodes: listOf(NODE),
+});

@@ -1,0 +1,53 @@
+import { readFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { packageFile } from '../../rpc/server.js';
+import type { Answer, Route } from '../routes/route.js';
+
+/** The script is all that the page needs, and what it may ask for is this server. */
+const PAGE = `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Flotilla over HTTP</title>
+<script type="module" src="docs.js"></script>
+</head>
+<body>
+<rapi-doc spec-url="openapi.json" color-scheme="system" render-style="focused" show-header="false"
+  allow-server-selection="false" nav-item-overflow="wrap"></rapi-doc>
+</body>
+</html>
+`;
+
+/** Scripts of this server only. The elements of the page bring their styles with them. */
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "connect-src 'self'",
+  "style-src 'unsafe-inline'",
+  'img-src data:',
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+].join('; ');
+
+/** A page to read about the API and to try it, and one about gRPC. They need nothing from outside. */
+export function docsRoutes(): Route[] {
+  const page = (body: string): Answer => ({
+    status: 200,
+    contentType: 'text/html; charset=utf-8',
+    headers: { 'Content-Security-Policy': POLICY },
+    body,
+  });
+  const script = async (): Promise<Answer> => ({
+    status: 200,
+    contentType: 'text/javascript; charset=utf-8',
+    body: await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8'),
+  });
+  const protocol = async (): Promise<Answer> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
+  return [
+    { method: 'GET', path: '/v1/docs', run: async () => page(PAGE) },
+    { method: 'GET', path: '/v1/protocol', run: protocol },
+    { method: 'GET', path: '/v1/docs.js', run: script },
+  ];
+}

@@ -1,0 +1,153 @@
+import { invalidArgument } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
+
+type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
+
+/** As much of JSON Schema as requests need: the same object checks them and stands in the OpenAPI document. */
+export interface Schema {
+  readonly type?: TypeName | readonly TypeName[];
+  readonly description?: string;
+  /** What the API's page begins with; without any it has the keys that are required. */
+  readonly examples?: readonly unknown[];
+  /** For the document only: {@link checkValue} does not look at it. */
+  readonly anyOf?: readonly Schema[];
+  readonly enum?: readonly string[];
+  readonly minimum?: number;
+  readonly maximum?: number;
+  readonly items?: Schema;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+  /** What the values of other keys are; absent: there are none. */
+  readonly additionalProperties?: Schema;
+}
+
+interface TypeOf {
+  readonly string: string;
+  readonly integer: number;
+  readonly boolean: boolean;
+  readonly null: null;
+}
+
+/** What a value is once {@link checkValue} has let it pass. */
+export type ValueOf<S> = S extends { readonly enum: readonly (infer Each)[] }
+  ? Each
+  : S extends { readonly type: 'array'; readonly items: infer Item }
+    ? readonly ValueOf<Item>[]
+    : S extends { readonly type: 'object'; readonly properties: infer Properties }
+      ? ValuesOf<Pick<Properties, RequiredOf<S> & keyof Properties>> &
+          Partial<ValuesOf<Omit<Properties, RequiredOf<S>>>>
+      : S extends { readonly type: 'object'; readonly additionalProperties: infer Each }
+        ? Readonly<Record<string, ValueOf<Each>>>
+        : S extends { readonly type: readonly (infer Name)[] }
+          ? TypeOf[Name & keyof TypeOf]
+          : S extends { readonly type: infer Name }
+            ? TypeOf[Name & keyof TypeOf]
+            : unknown;
+
+type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]> };
+
+type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
+
+/** Throws INVALID_ARGUMENT, which names `field` and what is in it, unless the value is what the schema asks for. */
+export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
+  check(schema, value, field);
+  return value as ValueOf<S>;
+}
+
+function check(schema: Schema, value: unknown, field: string): void {
+  const types = schema.type === undefined ? [] : [schema.type].flat();
+  if (types.length > 0 && !types.some((type) => isOf(type, value)))
+    throw invalidArgument(`${field}: it must be ${types.map((type) => NOUNS[type]).join(' or ')}`);
+  if (schema.enum !== undefined && !schema.enum.some((each) => each === value))
+    throw invalidArgument(`${field}: ${excerpt(String(value))} is none of ${schema.enum.join(', ')}`);
+  if (typeof value === 'number') checkRange(schema, value, field);
+  else if (Array.isArray(value))
+    for (const [at, item] of value.entries()) check(schema.items ?? {}, item, `${field}[${at}]`);
+  else if (isObject(value)) checkKeys(schema, value, field);
+}
+
+function checkRange({ minimum = -Infinity, maximum = Infinity }: Schema, value: number, field: string): void {
+  if (value < minimum || value > maximum)
+    throw invalidArgument(`${field}: ${value} is not a whole number from ${minimum} to ${maximum}`);
+}
+
+function checkKeys(schema: Schema, value: Readonly<Record<string, unknown>>, field: string): void {
+  const { properties, required = [], additionalProperties } = schema;
+  if (properties === undefined && additionalProperties === undefined) return;
+  const missing = required.find((key) => !Object.hasOwn(value, key));
+  if (missing !== undefined) throw invalidArgument(`${placeOf(field, missing)}: it is missing`);
+  for (const [key, item] of Object.entries(value)) {
+    const known = properties !== undefined && Object.hasOwn(properties, key) ? properties[key] : additionalProperties;
+    if (known === undefined)
+      throw invalidArgument(
+        `${field}: ${excerpt(key)} is unknown; there are ${Object.keys(properties ?? {}).join(', ')}`,
+      );
+    check(known, item, placeOf(field, key));
+  }
+}
+
+function placeOf(field: string, key: string): string {
+  return field === BODY ? key : `${field}.${key}`;
+}
+
+/** What a request's body is called; its keys are named without it. */
+export const BODY = 'body';
+
+const NOUNS: Readonly<Record<TypeName, string>> = {
+  string: 'a string',
+  integer: 'a whole number',
+  boolean: 'true or false',
+  array: 'an array',
+  object: 'an object',
+  null: 'null',
+};
+
+function isOf(type: TypeName, value: unknown): boolean {
+  switch (type) {
+    case 'integer':
+      return Number.isSafeInteger(value);
+    case 'array':
+      return Array.isArray(value);
+    case 'object':
+      return isObject(value);
+    case 'null':
+      return value === null;
+    default:
+      return typeof value === type;
+  }
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** The parameters of a query: each is a text, a whole number, true or false, or comes as often as it likes. */
+export type Parameters = Readonly<Record<string, Schema>>;
+
+export type QueryOf<P> = Partial<ValuesOf<P>>;
+
+/** Throws INVALID_ARGUMENT, which names the parameter. */
+export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams): QueryOf<P> {
+  const values: Record<string, unknown> = {};
+  for (const name of new Set(query.keys())) {
+    const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
+    if (schema === undefined) {
+      const names = Object.keys(parameters).join(', ') || 'none';
+      throw invalidArgument(`${excerpt(name)}: there is no such parameter here; there are: ${names}`);
+    }
+    const texts = query.getAll(name);
+    if (schema.type !== 'array' && texts.length > 1)
+      throw invalidArgument(`${name}: it is there ${texts.length} times`);
+    const value = schema.type === 'array' ? texts : converted(schema, texts[0] ?? '');
+    check(schema, value, name);
+    values[name] = value;
+  }
+  return values as QueryOf<P>;
+}
+
+/** What can't be converted stays a text, which {@link check} refuses. */
+function converted({ type }: Schema, text: string): unknown {
+  if (type === 'integer' && /^-?\d{1,16}$/.test(text)) return Number(text);
+  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  return text;
+}

@@ -1,0 +1,242 @@
+import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js';
+import type { ApiKey, User } from '../../machine/cluster/index.js';
+import type { Service } from '../../service/index.js';
+import { JSON_TYPE } from '../events/json-texts.js';
+import * as answers from '../openapi/answer-schemas.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+import { apiRoute, json, type Route } from './route.js';
+import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+
+const NAMES = { type: 'array', items: { type: 'string' } } as const;
+
+const PERMISSIONS = {
+  type: 'array',
+  items: {
+    type: 'object',
+    properties: {
+      actions: { type: 'array', items: { type: 'string', enum: ACTIONS_AND_ROLES } },
+      streams: { ...NAMES, description: 'none: all' },
+      namespaces: { ...NAMES, description: 'globs; none: all' },
+    },
+    required: ['actions'],
+  },
+} as const satisfies Schema;
+
+const RATE_LIMITS = {
+  ...NAMES,
+  description: 'such as append=100/s (events) or read=600/m (calls); none: what --rate-limit of the nodes says',
+} as const satisfies Schema;
+
+const NEW_KEY = {
+  type: 'object',
+  properties: { name: { type: 'string' }, permissions: PERMISSIONS, rateLimits: RATE_LIMITS },
+  required: ['name', 'permissions'],
+} as const satisfies Schema;
+
+const ROTATION = {
+  type: 'object',
+  properties: {
+    overlapMs: {
+      type: 'integer',
+      minimum: 0,
+      maximum: LIMITS.secretOverlapMsMax,
+      description: 'how long the present secret stays good; absent: a day',
+    },
+  },
+} as const satisfies Schema;
+
+const NEW_PASSWORD = {
+  type: 'object',
+  properties: { password: { type: 'string' } },
+  required: ['password'],
+} as const satisfies Schema;
+
+const CHANGED_PASSWORD = {
+  type: 'object',
+  properties: {
+    user: { type: 'string', description: 'absent: the caller itself' },
+    password: { type: 'string', description: 'the present one' },
+    newPassword: { type: 'string' },
+  },
+  required: ['password', 'newPassword'],
+} as const satisfies Schema;
+
+const NEW_USER = {
+  type: 'object',
+  properties: { ...NEW_KEY.properties, ...NEW_PASSWORD.properties },
+  required: ['name', 'password', 'permissions'],
+} as const satisfies Schema;
+
+const NEW_TOKEN = {
+  type: 'object',
+  properties: {
+    user: { type: 'string', description: 'who logs in; absent: the token is for the caller itself' },
+    password: { type: 'string' },
+    permissions: { ...PERMISSIONS, description: 'a part of what its holder may do; absent: all of that' },
+    lifetimeMs: { type: 'integer', minimum: 1, description: 'absent: as long as may be' },
+  },
+} as const satisfies Schema;
+
+export function keyRoutes({ access }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/keys',
+      { call: 'AccessService/ListApiKeys', summary: 'List API keys, by name', answer: answers.KEYS, query: PAGE_QUERY },
+      async ({ caller, query: text }, query) => {
+        const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath('/v1/keys', text));
+        return json(200, { keys: items.map(accountToJson), next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      '/v1/keys',
+      {
+        call: 'AccessService/CreateApiKey',
+        summary: 'Make an API key; its secret is told this once',
+        answer: answers.KEY_WITH_SECRET,
+        body: { [JSON_TYPE]: NEW_KEY },
+      },
+      async ({ caller, body }) => {
+        const { permissions, rateLimits = [], ...key } = await body.json(NEW_KEY);
+        const request = { ...key, permissions: permissions.map(whole), rateLimits };
+        const { apiKey, secret } = await access.createApiKey(caller, request);
+        return json(201, { ...accountToJson(apiKey), secret });
+      },
+    ),
+    apiRoute(
+      'GET',
+      '/v1/keys/{name}',
+      { call: 'AccessService/GetApiKey', summary: 'What an API key may do', answer: answers.ACCOUNT },
+      async ({ caller, names }) => json(200, accountToJson(await access.apiKey(caller, names['name'] ?? ''))),
+    ),
+    apiRoute(
+      'POST',
+      '/v1/keys/{name}/secret',
+      {
+        call: 'AccessService/RotateApiKey',
+        summary: 'Give an API key another secret',
+        answer: answers.NEW_SECRET,
+        body: { [JSON_TYPE]: ROTATION },
+      },
+      async ({ caller, names, body }) => {
+        const { overlapMs = LIMITS.secretOverlapMs } = await body.json(ROTATION);
+        return json(200, { secret: await access.rotateApiKey(caller, { name: names['name'] ?? '', overlapMs }) });
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      '/v1/keys/{name}',
+      { call: 'AccessService/RevokeApiKey', summary: 'Revoke an API key' },
+      async ({ caller, names }) => {
+        await access.revokeApiKey(caller, names['name'] ?? '');
+        return json(200, {});
+      },
+    ),
+  ];
+}
+
+export function userRoutes({ access }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/users',
+      { call: 'AccessService/ListUsers', summary: 'List users, by name', answer: answers.USERS, query: PAGE_QUERY },
+      async ({ caller, query: text }, query) => {
+        const { items, next } = pageOf(await access.users(caller), query, nextPath('/v1/users', text));
+        return json(200, { users: items.map(accountToJson), next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      '/v1/users',
+      {
+        call: 'AccessService/CreateUser',
+        summary: 'Make a user',
+        answer: answers.ACCOUNT,
+        body: { [JSON_TYPE]: NEW_USER },
+      },
+      async ({ caller, body }) => {
+        const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
+        const request = { ...user, permissions: permissions.map(whole), rateLimits };
+        const created = await access.createUser(caller, request);
+        return json(201, accountToJson(created));
+      },
+    ),
+    apiRoute(
+      'GET',
+      '/v1/users/{name}',
+      { call: 'AccessService/GetUser', summary: 'What a user may do', answer: answers.ACCOUNT },
+      async ({ caller, names }) => json(200, accountToJson(await access.user(caller, names['name'] ?? ''))),
+    ),
+    apiRoute(
+      'PATCH',
+      '/v1/users/{name}',
+      {
+        call: 'AccessService/SetPassword',
+        summary: 'Give a user another password, which ends its tokens',
+        body: { [JSON_TYPE]: NEW_PASSWORD },
+      },
+      async ({ caller, names, body }) => {
+        const { password } = await body.json(NEW_PASSWORD);
+        await access.setPassword(caller, { name: names['name'] ?? '', password });
+        return json(200, {});
+      },
+    ),
+    apiRoute(
+      'POST',
+      '/v1/password',
+      {
+        call: 'AccessService/ChangePassword',
+        summary: 'Give yourself another password, by the present one, which ends your tokens',
+        isOpen: true,
+        body: { [JSON_TYPE]: CHANGED_PASSWORD },
+      },
+      async ({ caller, body, address }) => {
+        await access.changePassword(caller, await body.json(CHANGED_PASSWORD), address);
+        return json(200, {});
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      '/v1/users/{name}',
+      { call: 'AccessService/DeleteUser', summary: 'Delete a user' },
+      async ({ caller, names }) => {
+        await access.deleteUser(caller, names['name'] ?? '');
+        return json(200, {});
+      },
+    ),
+  ];
+}
+
+export function tokenRoutes({ tokens }: Service): Route[] {
+  return [
+    apiRoute(
+      'POST',
+      '/v1/tokens',
+      {
+        call: 'AccessService/CreateToken',
+        summary: 'Log in with a password, or make a token for the caller itself',
+        answer: answers.TOKEN,
+        isOpen: true,
+        body: { [JSON_TYPE]: NEW_TOKEN },
+      },
+      async ({ caller, body, address }) => {
+        const { permissions, ...asked } = await body.json(NEW_TOKEN);
+        const request = { ...asked, permissions: permissions?.map(whole) };
+        const { token, expiresMs } = await tokens.createToken(caller, request, address);
+        return json(201, { token, expires: new Date(expiresMs).toISOString() });
+      },
+    ),
+  ];
+}
+
+/** What is left out is no bound. */
+function whole({ actions, streams = [], namespaces = [] }: ValueOf<typeof PERMISSIONS.items>) {
+  return { actions, streams, namespaces };
+}
+
+/** The hashes stay here. */
+function accountToJson({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): Record<string, unknown> {
+  return { name, permissions, rateLimits: rateLimits.map(formatRateLimit), created: new Date(createdMs).toISOString() };
+}

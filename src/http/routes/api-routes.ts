@@ -1,0 +1,31 @@
+import type { Service } from '../../service/index.js';
+import { docsRoutes } from '../openapi/docs-page.js';
+import { openApiOf } from '../openapi/openapi.js';
+import { socketRoutes } from '../websocket/socket-routes.js';
+import { keyRoutes, tokenRoutes, userRoutes } from './access-routes.js';
+import { clusterRoutes } from './cluster-routes.js';
+import { eventRoutes } from './event-routes.js';
+import { channelRoutes, groupRoutes } from './group-routes.js';
+import { json, type Route } from './route.js';
+import { streamRoutes } from './stream-routes.js';
+import { webhookRoutes } from './webhook-routes.js';
+
+const ROUTES = [
+  eventRoutes,
+  socketRoutes,
+  streamRoutes,
+  channelRoutes,
+  groupRoutes,
+  webhookRoutes,
+  keyRoutes,
+  userRoutes,
+  tokenRoutes,
+  clusterRoutes,
+];
+
+/** Everything below /v1, and the document and the page that tell of it. */
+export function apiRoutes(service: Service): Route[] {
+  const routes = ROUTES.flatMap((of) => of(service));
+  const run: Route['run'] = async () => json(200, openApiOf(routes));
+  return [...routes, { method: 'GET', path: '/v1/openapi.json', run }, ...docsRoutes()];
+}

@@ -1,0 +1,113 @@
+import { LIMITS } from '../../base/index.js';
+import { formatEventId } from '../../event/index.js';
+import type { Service, TracedEvent } from '../../service/index.js';
+import { eventToJson } from '../../wire/index.js';
+import { append } from '../events/append.js';
+import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
+import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
+import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.js';
+import * as answers from '../openapi/answer-schemas.js';
+import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.js';
+import { apiRoute, JsonList, json, type Route, type Send } from './route.js';
+
+const TRACE_QUERY = {
+  up: { type: 'boolean', description: 'what caused the event, in place of what it caused' },
+  depth: { type: 'integer', minimum: 1, description: 'so many steps from the event' },
+  limit: { type: 'integer', minimum: 1, maximum: LIMITS.tracedEvents, description: 'so many events' },
+} as const;
+
+const APPEND_QUERY = {
+  atomic: { type: 'boolean', description: 'false: each event by itself, with a line of the answer for each' },
+  firstSentMsAgo: { type: 'integer', minimum: 0, description: 'of a retry: the age of the first attempt' },
+} as const;
+
+const APPEND_HEADERS = {
+  'Idempotency-Key': { type: 'string', description: 'the same for each attempt: the events are appended once' },
+  'Append-Condition': {
+    type: 'string',
+    description:
+      'JSON, such as {"globs":["/users/ann"]}; repeatable: nothing is appended where the stream has such an event',
+  },
+} as const;
+
+export function eventRoutes({ events, traces }: Service): Route[] {
+  return [
+    apiRoute(
+      'POST',
+      '/v1/streams/{stream}/events',
+      {
+        call: 'EventService/Append',
+        summary: 'Append events: one, an array, or one on each line',
+        answer: answers.APPENDED,
+        query: APPEND_QUERY,
+        headers: APPEND_HEADERS,
+        body: {
+          [JSON_TYPE]: { anyOf: [NEW_EVENT, answers.listOf(NEW_EVENT)] },
+          [NDJSON_TYPE]: NEW_EVENT,
+          [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
+          [CLOUD_EVENTS_TYPE]: answers.listOf(CLOUD_EVENT),
+        },
+        otherAnswers: { [NDJSON_TYPE]: answers.APPENDED_LINE },
+      },
+      (request, query) => append(events, request, query),
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/events',
+      {
+        call: 'EventService/Read',
+        summary: 'Read events: a page, or as an event stream all there are and will be',
+        answer: answers.EVENTS,
+        query: EVENTS_QUERY,
+        headers: { 'Last-Event-ID': { type: 'string', description: 'of an event stream: go on behind this event' } },
+        otherAnswers: {
+          [NDJSON_TYPE]: EVENT,
+          [EVENT_STREAM_TYPE]: { type: 'string', description: 'the data of each message is an event as JSON' },
+          [CLOUD_EVENTS_TYPE]: answers.listOf({ ...CLOUD_EVENT, additionalProperties: {} }),
+        },
+      },
+      async (request, query) => read(events, request, query),
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/events/{id}',
+      { call: 'EventService/Get', summary: 'One event', answer: EVENT },
+      async ({ caller, names, signal }) => {
+        const { stream = '', id = '' } = names;
+        return json(200, eventToJson(await events.get(caller, { stream, id }, signal)));
+      },
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/events/{id}/trace',
+      {
+        call: 'TraceService/Trace',
+        summary: 'What an event caused, or what caused it',
+        answer: answers.TRACE,
+        query: TRACE_QUERY,
+      },
+      async ({ caller, names, signal }, query) => {
+        const { stream = '', id = '' } = names;
+        const body = async (send: Send): Promise<void> => {
+          const list = new JsonList('events', send);
+          let truncated = false;
+          for await (const part of traces.trace(caller, { stream, id, ...query }, signal)) {
+            truncated = part.truncated;
+            await list.add(part.events.map(tracedToJson));
+          }
+          await list.end({ truncated });
+        };
+        return { status: 200, contentType: JSON_TYPE, body };
+      },
+    ),
+  ];
+}
+
+function tracedToJson({ id, parentId, timestampMs, ...event }: TracedEvent): Record<string, unknown> {
+  return {
+    id: formatEventId(id),
+    ...(parentId && { parentId: formatEventId(parentId) }),
+    timestamp: new Date(timestampMs).toISOString(),
+    ...event,
+  };
+}

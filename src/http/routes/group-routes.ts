@@ -1,0 +1,375 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import { formatEventId, parseEventId } from '../../event/index.js';
+import { GROUP_ORDERS } from '../../machine/stream/index.js';
+import type { GroupInfo, GroupStart, Service } from '../../service/index.js';
+import type { Delivery, ParkedEvent, Settlement } from '../../stream/index.js';
+import { eventToJson } from '../../wire/index.js';
+import { JSON_TYPE } from '../events/json-texts.js';
+import { timeOf } from '../events/read.js';
+import * as answers from '../openapi/answer-schemas.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+import { apiRoute, json, type Request, type Route } from './route.js';
+import { listAnswer, nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+
+const TEXTS = { type: 'array', items: { type: 'string' } } as const;
+const COUNT = { type: 'integer', minimum: 1 } as const;
+
+export const FILTER = {
+  type: 'object',
+  description: 'docs/reading.md',
+  properties: { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: { type: 'boolean' } },
+} as const satisfies Schema;
+
+const NEW_CHANNEL = {
+  type: 'object',
+  properties: { name: { type: 'string' }, filter: FILTER },
+  required: ['name'],
+} as const satisfies Schema;
+
+export const START = {
+  startAfter: { type: 'string', description: 'behind this event' },
+  since: { type: 'string', description: 'with what was appended then or later' },
+  fromNow: { type: 'boolean', description: 'with what comes from now on; without any of these: with the first event' },
+} as const;
+
+const SETTINGS = {
+  filter: FILTER,
+  order: { type: 'string', enum: GROUP_ORDERS },
+  ackTimeoutMs: COUNT,
+  maxDeliveries: COUNT,
+  backoffMs: COUNT,
+  backoffMaxMs: COUNT,
+  maxInFlight: COUNT,
+  maxInFlightPerMember: COUNT,
+} as const;
+
+const NEW_GROUP = {
+  type: 'object',
+  properties: { name: { type: 'string' }, settings: { type: 'object', properties: SETTINGS }, ...START },
+  required: ['name'],
+} as const satisfies Schema;
+const GROUP_CHANGES = { type: 'object', properties: SETTINGS } as const satisfies Schema;
+const RESET = { type: 'object', properties: START } as const satisfies Schema;
+
+const PULL = {
+  type: 'object',
+  properties: {
+    limit: { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents, description: 'so many events; 100' },
+    waitMs: { type: 'integer', minimum: 0, maximum: LIMITS.httpPullMs, description: 'for the first one; 0' },
+  },
+} as const satisfies Schema;
+
+const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'of an event that was pulled' } as const;
+export const ANSWERS = {
+  type: 'object',
+  properties: {
+    acknowledge: { type: 'array', items: DELIVERY_ID },
+    retry: {
+      type: 'array',
+      items: {
+        type: 'object',
+        properties: { deliveryId: DELIVERY_ID, afterMs: { type: 'integer', minimum: 0 } },
+        required: ['deliveryId'],
+      },
+    },
+    park: {
+      type: 'array',
+      items: {
+        type: 'object',
+        properties: { deliveryId: DELIVERY_ID, reason: { type: 'string' } },
+        required: ['deliveryId', 'reason'],
+      },
+    },
+    extend: { type: 'array', items: DELIVERY_ID },
+  },
+} as const satisfies Schema;
+
+const PARKED_QUERY = {
+  glob: { ...TEXTS, description: 'namespaces that the events had' },
+  limit: { type: 'integer', minimum: 1, description: 'so many, the first ones' },
+} as const;
+const PARKED_PAGE_QUERY = {
+  ...PARKED_QUERY,
+  limit: { ...PAGE_QUERY.limit },
+  after: { type: 'string', description: 'begin behind the event with this copyId' },
+} as const;
+const UNPARK_QUERY = { ...PARKED_QUERY, dryRun: { type: 'boolean', description: 'only count them' } } as const;
+
+const CHANNELS = '/v1/streams/{stream}/channels';
+const GROUPS = '/v1/streams/{stream}/groups';
+
+/** The stream, and the name of its group or channel; names that are not in the path are empty. */
+export function named({ stream = '', name = '' }: Request['names']): {
+  readonly stream: string;
+  readonly name: string;
+} {
+  return { stream, name };
+}
+
+export function channelRoutes({ channels }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      CHANNELS,
+      {
+        call: 'ChannelService/ListChannels',
+        summary: 'List channels, by name',
+        answer: answers.CHANNELS,
+        query: PAGE_QUERY,
+      },
+      async ({ caller, names, query: text, signal }, query) => {
+        const { stream } = named(names);
+        const path = nextPath(`/v1/streams/${stream}/channels`, text);
+        const { items, next } = pageOf(await channels.list(caller, { stream }, signal), query, path);
+        return json(200, { channels: items, next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      CHANNELS,
+      {
+        call: 'ChannelService/CreateChannel',
+        summary: 'Make a channel',
+        answer: answers.CHANNEL,
+        body: { [JSON_TYPE]: NEW_CHANNEL },
+      },
+      async ({ caller, names, body }) =>
+        json(201, await channels.create(caller, { ...named(names), ...(await body.json(NEW_CHANNEL)) })),
+    ),
+    apiRoute(
+      'GET',
+      `${CHANNELS}/{name}`,
+      { call: 'ChannelService/GetChannel', summary: 'What a channel selects', answer: answers.CHANNEL },
+      async ({ caller, names, signal }) => json(200, await channels.show(caller, named(names), signal)),
+    ),
+    apiRoute(
+      'DELETE',
+      `${CHANNELS}/{name}`,
+      { call: 'ChannelService/DeleteChannel', summary: 'Delete a channel' },
+      async ({ caller, names }) => {
+        await channels.delete(caller, named(names));
+        return json(200, {});
+      },
+    ),
+  ];
+}
+
+export function groupRoutes({ groups }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      GROUPS,
+      {
+        call: 'GroupService/ListGroups',
+        summary: 'List consumer groups, by name',
+        answer: answers.GROUPS,
+        query: PAGE_QUERY,
+      },
+      async ({ caller, names, query: text }, query) => {
+        const { stream } = named(names);
+        const path = nextPath(`/v1/streams/${stream}/groups`, text);
+        const { items, next } = pageOf(await groups.list(caller, { stream }), query, path);
+        return json(200, { groups: items.map(groupToJson), next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      GROUPS,
+      {
+        call: 'GroupService/CreateGroup',
+        summary: 'Make a consumer group',
+        answer: answers.GROUP,
+        body: { [JSON_TYPE]: NEW_GROUP },
+      },
+      async ({ caller, names, body }) => {
+        const { name, settings = {}, ...start } = await body.json(NEW_GROUP);
+        const request = { ...named(names), name, settings, start: startOf(start) };
+        return json(201, groupToJson(await groups.create(caller, request)));
+      },
+    ),
+    apiRoute(
+      'GET',
+      `${GROUPS}/{name}`,
+      { call: 'GroupService/GetGroup', summary: 'How far a group is, and who its members are', answer: answers.GROUP },
+      async ({ caller, names }) => json(200, groupToJson(await groups.show(caller, named(names)))),
+    ),
+    apiRoute(
+      'PATCH',
+      `${GROUPS}/{name}`,
+      {
+        call: 'GroupService/SetGroup',
+        summary: 'Change settings of a group; what is left out stays as it is',
+        answer: answers.GROUP,
+        body: { [JSON_TYPE]: GROUP_CHANGES },
+      },
+      async ({ caller, names, body }) => {
+        const settings = await body.json(GROUP_CHANGES);
+        return json(200, groupToJson(await groups.change(caller, { ...named(names), settings })));
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      `${GROUPS}/{name}`,
+      { call: 'GroupService/DeleteGroup', summary: 'Delete a group' },
+      async ({ caller, names }) => {
+        await groups.delete(caller, named(names));
+        return json(200, {});
+      },
+    ),
+    resetRoute(groups),
+    ...memberRoutes(groups),
+    ...parkedRoutes(groups),
+  ];
+}
+
+function resetRoute(groups: Service['groups']): Route {
+  return apiRoute(
+    'POST',
+    `${GROUPS}/{name}/reset`,
+    {
+      call: 'GroupService/ResetGroup',
+      summary: 'Set a group back, or on',
+      answer: answers.GROUP,
+      body: { [JSON_TYPE]: RESET },
+    },
+    async ({ caller, names, body }) => {
+      const start = startOf(await body.json(RESET));
+      return json(200, groupToJson(await groups.reset(caller, { ...named(names), start })));
+    },
+  );
+}
+
+/** For members that can't keep a stream open: what they are given is answered for in another call. */
+function memberRoutes(groups: Service['groups']): Route[] {
+  return [
+    apiRoute(
+      'POST',
+      `${GROUPS}/{name}/pull`,
+      {
+        call: 'GroupService/Consume',
+        id: 'pull',
+        summary: 'Take events of a group',
+        answer: answers.DELIVERIES,
+        body: { [JSON_TYPE]: PULL },
+      },
+      async ({ caller, names, body, signal }) => {
+        const { limit = PULLED_EVENTS, waitMs = 0 } = await body.json(PULL);
+        const deliveries = await groups.pull(caller, { ...named(names), limit, waitMs }, signal);
+        return json(200, { deliveries: deliveries.map(deliveryToJson) });
+      },
+    ),
+    apiRoute(
+      'POST',
+      `${GROUPS}/{name}/ack`,
+      {
+        call: 'GroupService/Consume',
+        id: 'acknowledge',
+        summary: 'Answer for events that were pulled',
+        body: { [JSON_TYPE]: ANSWERS },
+      },
+      async ({ caller, names, body }) => {
+        await groups.settle(caller, { ...named(names), ...settlementOf(await body.json(ANSWERS)) });
+        return json(200, {});
+      },
+    ),
+  ];
+}
+
+const PULLED_EVENTS = 100;
+
+export function deliveryToJson({ id, attempt, event }: Delivery): Record<string, unknown> {
+  return { deliveryId: id, attempt, event: eventToJson(event) };
+}
+
+export function settlementOf({
+  acknowledge: acknowledged = [],
+  retry = [],
+  park = [],
+  extend: extended = [],
+}: ValueOf<typeof ANSWERS>): Omit<Settlement, 'batch'> {
+  const refused = [
+    ...retry.map(({ deliveryId: id, afterMs: retryMs }) => ({ id, retryMs })),
+    ...park.map(({ deliveryId: id, reason: parkedFor }) => ({ id, parkedFor })),
+  ];
+  return { acknowledged, refused, extended };
+}
+
+function parkedRoutes(groups: Service['groups']): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      `${GROUPS}/{name}/parked`,
+      {
+        call: 'GroupService/ListParked',
+        summary: 'Events that a group has given up',
+        answer: answers.PARKED,
+        query: PARKED_PAGE_QUERY,
+      },
+      async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, glob: globs, after }) => {
+        const { stream, name: group } = named(names);
+        const terms = {
+          stream,
+          group,
+          limit,
+          ...(globs && { globs }),
+          ...(after !== undefined && { afterCopyId: after }),
+        };
+        const path = nextPath(`/v1/streams/${stream}/groups/${group}/parked`, text);
+        const keyOf = ({ copyId }: ParkedEvent): string => formatEventId(copyId);
+        return listAnswer('parked', groups.parked(caller, terms, signal), { limit, toJson: parkedToJson, keyOf, path });
+      },
+    ),
+    apiRoute(
+      'POST',
+      `${GROUPS}/{name}/parked/replay`,
+      {
+        call: 'GroupService/ReplayParked',
+        summary: 'Give parked events to the group again',
+        answer: answers.UNPARKED,
+        query: UNPARK_QUERY,
+      },
+      async ({ caller, names }, query) => json(200, { count: await groups.replay(caller, unparkingOf(names, query)) }),
+    ),
+    apiRoute(
+      'DELETE',
+      `${GROUPS}/{name}/parked`,
+      {
+        call: 'GroupService/DropParked',
+        summary: 'Give parked events up for good',
+        answer: answers.UNPARKED,
+        query: UNPARK_QUERY,
+      },
+      async ({ caller, names }, query) => json(200, { count: await groups.drop(caller, unparkingOf(names, query)) }),
+    ),
+  ];
+}
+
+function unparkingOf(
+  names: Request['names'],
+  { glob: globs, ...terms }: { readonly glob?: readonly string[]; readonly limit?: number; readonly dryRun?: boolean },
+): Parameters<Service['groups']['drop']>[1] {
+  const { stream, name: group } = named(names);
+  return { stream, group, ...(globs && { globs }), ...terms };
+}
+
+export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof RESET>): GroupStart {
+  const sinceMs = timeOf(since, 'since');
+  if ([startAfter !== undefined, sinceMs !== undefined, fromNow].filter(Boolean).length > 1)
+    throw invalidArgument('startAfter: give one of startAfter, since and fromNow');
+  if (startAfter !== undefined) return { after: parseEventId(startAfter, 'startAfter') };
+  if (sinceMs !== undefined) return { sinceMs };
+  return fromNow ? 'end' : 'beginning';
+}
+
+function groupToJson({ position: _, ...group }: GroupInfo): Record<string, unknown> {
+  return group;
+}
+
+function parkedToJson({ event, copyId, parkedMs, ...parked }: ParkedEvent): Record<string, unknown> {
+  return {
+    event: eventToJson(event),
+    ...parked,
+    copyId: formatEventId(copyId),
+    parked: new Date(parkedMs).toISOString(),
+  };
+}

@@ -1,0 +1,236 @@
+import { LIMITS } from '../../base/index.js';
+import { formatEventId } from '../../event/index.js';
+import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
+import type { NamespaceSummary, Service, StreamInfo } from '../../service/index.js';
+import { JSON_TYPE } from '../events/json-texts.js';
+import * as answers from '../openapi/answer-schemas.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+import { type Answer, apiRoute, JsonList, json, type Request, type Route, type Send } from './route.js';
+
+const BOUND = { type: ['integer', 'null'], minimum: 1, description: 'null: no bound' } as const;
+
+const SETTINGS = {
+  maxEvents: BOUND,
+  maxBytes: BOUND,
+  maxAgeMs: BOUND,
+  deadLetters: { type: 'boolean', description: 'keep events that break a schema below /$dead' },
+  writer: { type: ['string', 'null'], description: 'the named producer that alone may append; null: anybody' },
+} as const satisfies Record<string, Schema>;
+
+const CHANGES = {
+  type: 'object',
+  properties: {
+    ...SETTINGS,
+    schemas: { type: 'object', description: 'JSON Schemas by glob; null removes one', additionalProperties: {} },
+  },
+} as const satisfies Schema;
+
+const NEW_STREAM = {
+  type: 'object',
+  properties: {
+    name: { type: 'string' },
+    replicas: { type: 'integer', minimum: 1, maximum: LIMITS.streamReplicas },
+    ...SETTINGS,
+  },
+  required: ['name'],
+} as const satisfies Schema;
+
+export const PAGE_QUERY = {
+  limit: { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax, description: 'so many; 100 by default' },
+  after: { type: 'string', description: 'begin behind this name' },
+} as const;
+
+const NAMESPACES_QUERY = { ...PAGE_QUERY, glob: { type: 'string', description: 'only these' } } as const;
+
+export function streamRoutes({ streams }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/streams',
+      {
+        call: 'StreamService/ListStreams',
+        summary: 'List streams, by name',
+        answer: answers.STREAMS,
+        query: PAGE_QUERY,
+      },
+      async ({ caller, query: text }, query) => {
+        const { items, next } = pageOf(await streams.list(caller), query, nextPath('/v1/streams', text));
+        return json(200, { streams: items, next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      '/v1/streams',
+      {
+        call: 'StreamService/CreateStream',
+        summary: 'Make a stream',
+        answer: answers.STREAM_SUMMARY,
+        body: { [JSON_TYPE]: NEW_STREAM },
+      },
+      async ({ caller, body }) => {
+        const { name: stream, replicas = 0, ...settings } = await body.json(NEW_STREAM);
+        const { changes, validation } = changesOf(settings);
+        const begin = { ...changes, ...(validation && { validation }) };
+        return json(201, await streams.create(caller, { stream, replicas, settings: begin }));
+      },
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}',
+      { call: 'StreamService/GetStream', summary: 'What a stream holds, and how it is set', answer: answers.STREAM },
+      async ({ caller, names, signal }) => json(200, infoToJson(await streams.show(caller, named(names), signal))),
+    ),
+    apiRoute(
+      'PATCH',
+      '/v1/streams/{stream}',
+      {
+        call: 'StreamService/SetStream',
+        summary: 'Change settings; what is left out stays as it is',
+        answer: answers.STREAM,
+        body: { [JSON_TYPE]: CHANGES },
+      },
+      async ({ caller, names, body }) => {
+        const changes = changesOf(await body.json(CHANGES));
+        return json(200, infoToJson(await streams.change(caller, { ...named(names), ...changes })));
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      '/v1/streams/{stream}',
+      { call: 'StreamService/DeleteStream', summary: 'Delete a stream with all its events' },
+      async ({ caller, names }) => {
+        await streams.delete(caller, named(names).stream);
+        return json(200, {});
+      },
+    ),
+    namespacesRoute(streams),
+  ];
+}
+
+function namespacesRoute(streams: Service['streams']): Route {
+  return apiRoute(
+    'GET',
+    '/v1/streams/{stream}/namespaces',
+    {
+      call: 'NamespaceService/ListNamespaces',
+      summary: 'List namespaces that have events',
+      answer: answers.NAMESPACES,
+      query: NAMESPACES_QUERY,
+    },
+    async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
+      const { stream } = named(names);
+      const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
+      const path = nextPath(`/v1/streams/${stream}/namespaces`, text);
+      return listAnswer('namespaces', parts, {
+        limit,
+        toJson: summaryToJson,
+        keyOf: ({ namespace }) => namespace,
+        path,
+      });
+    },
+  );
+}
+
+function named({ stream = '' }: Request['names']): { readonly stream: string } {
+  return { stream };
+}
+
+/** The path of the page that begins behind a name. */
+export function nextPath(path: string, query: URLSearchParams): (after: string) => string {
+  return (after) => {
+    const next = new URLSearchParams(query);
+    next.set('after', after);
+    return `${path}?${next}`;
+  };
+}
+
+/** Some of what has a name, in the order of the names: what comes and goes between two pages moves nothing else. */
+export function pageOf<Item extends { readonly name: string }>(
+  all: readonly Item[],
+  {
+    limit = LIMITS.httpPageEvents,
+    after = '',
+  }: { readonly limit?: number | undefined; readonly after?: string | undefined },
+  path: (after: string) => string,
+): { readonly items: readonly Item[]; readonly next: string | undefined } {
+  const behind = all.filter(({ name }) => name > after).sort((left, right) => (left.name < right.name ? -1 : 1));
+  const items = behind.slice(0, limit);
+  const last = items.at(-1);
+  return { items, next: behind.length > limit && last !== undefined ? path(last.name) : undefined };
+}
+
+/** Answers with a list that comes in parts, and the path of the next page where there may be one. */
+export function listAnswer<Item>(
+  name: string,
+  parts: AsyncIterable<readonly Item[]>,
+  {
+    limit,
+    toJson,
+    keyOf,
+    path,
+  }: {
+    readonly limit: number;
+    readonly toJson: (item: Item) => unknown;
+    /** What the next page begins behind. */
+    readonly keyOf: (item: Item) => string;
+    readonly path: (after: string) => string;
+  },
+): Answer {
+  const body = async (send: Send): Promise<void> => {
+    const list = new JsonList(name, send);
+    let count = 0;
+    let last: Item | undefined;
+    for await (const part of parts) {
+      count += part.length;
+      last = part.at(-1) ?? last;
+      await list.add(part.map(toJson));
+    }
+    await list.end(count < limit || last === undefined ? {} : { next: path(keyOf(last)) });
+  };
+  return { status: 200, contentType: JSON_TYPE, body };
+}
+
+function changesOf({ schemas, deadLetters, writer, ...bounds }: ValueOf<typeof CHANGES>): {
+  readonly changes: SettingsChanges;
+  readonly validation: ValidationChanges | undefined;
+} {
+  const given = Object.entries(bounds).filter(([, bound]) => bound !== undefined);
+  const changes = Object.fromEntries(given.map(([name, bound]) => [name, bound ?? NO_BOUND]));
+  if (schemas === undefined && deadLetters === undefined && writer === undefined)
+    return { changes, validation: undefined };
+  const texts = Object.entries(schemas ?? {}).map(([glob, schema]) => ({
+    glob,
+    schema: schema === null ? '' : JSON.stringify(schema),
+  }));
+  const validation = {
+    schemas: texts,
+    ...(deadLetters !== undefined && { deadLetters }),
+    ...(writer !== undefined && { writer: writer ?? '' }),
+  };
+  return { changes, validation };
+}
+
+function infoToJson({
+  settings,
+  validation,
+  firstId,
+  lastId,
+  logTimeMs: _,
+  replicas,
+  ...info
+}: StreamInfo): Record<string, unknown> {
+  const { maxEvents = null, maxBytes = null, maxAgeMs = null } = settings;
+  const { schemas = [], deadLetters = false, writer = null } = validation ?? {};
+  const byGlob = Object.fromEntries(schemas.map(({ glob, schema }) => [glob, JSON.parse(schema)]));
+  return {
+    ...info,
+    settings: { maxEvents, maxBytes, maxAgeMs, schemas: byGlob, deadLetters, writer },
+    firstId: firstId === undefined ? null : formatEventId(firstId),
+    lastId: lastId === undefined ? null : formatEventId(lastId),
+    replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
+  };
+}
+
+function summaryToJson({ firstId, lastId, ...summary }: NamespaceSummary): Record<string, unknown> {
+  return { ...summary, firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
+}

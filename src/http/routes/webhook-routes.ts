@@ -1,0 +1,200 @@
+import { LIMITS } from '../../base/index.js';
+import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
+import type { Service, WebhookInfo } from '../../service/index.js';
+import { JSON_TYPE } from '../events/json-texts.js';
+import * as answers from '../openapi/answer-schemas.js';
+import type { Schema } from '../openapi/schema.js';
+import { FILTER, named, START, startOf } from './group-routes.js';
+import { apiRoute, json, type Route } from './route.js';
+import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+
+const COUNT = { type: 'integer', minimum: 1 } as const;
+
+const SETTINGS = {
+  url: { type: 'string', description: 'http or https', examples: ['https://shop.example/hook'] },
+  filter: FILTER,
+  order: { type: 'string', enum: GROUP_ORDERS },
+  format: { type: 'string', enum: WEBHOOK_FORMATS },
+  timeoutMs: COUNT,
+  maxDeliveries: COUNT,
+  backoffMs: COUNT,
+  backoffMaxMs: COUNT,
+  onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
+  maxRedirects: { type: 'integer', minimum: 0 },
+  maxPerMinute: { type: 'integer', minimum: 0, description: 'requests; 0: no limit' },
+} as const;
+
+const SECRET = {
+  type: 'string',
+  description: 'whsec_ and the Base64 of 24 to 64 random bytes; absent: one is made',
+} as const;
+
+const NEW_WEBHOOK = {
+  type: 'object',
+  properties: {
+    name: { type: 'string' },
+    settings: { type: 'object', properties: SETTINGS, required: ['url'] },
+    secret: SECRET,
+    ...START,
+  },
+  required: ['name', 'settings'],
+} as const satisfies Schema;
+const CHANGES = { type: 'object', properties: SETTINGS } as const satisfies Schema;
+const ROTATION = {
+  type: 'object',
+  properties: {
+    secret: SECRET,
+    overlapMs: { type: 'integer', minimum: 0, description: 'so long the secrets before it sign, too' },
+  },
+} as const satisfies Schema;
+
+const LIMIT = { limit: { type: 'integer', minimum: 1, description: 'so many; default: all' } } as const;
+
+const OVERLAP_MS = 24 * 60 * 60 * 1000;
+
+const WEBHOOKS = '/v1/streams/{stream}/webhooks';
+
+export function webhookRoutes({ webhooks }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      WEBHOOKS,
+      {
+        call: 'WebhookService/ListWebhooks',
+        summary: 'List webhooks, by name',
+        answer: answers.WEBHOOKS,
+        query: PAGE_QUERY,
+      },
+      async ({ caller, names, query: text }, query) => {
+        const { stream } = named(names);
+        const path = nextPath(`/v1/streams/${stream}/webhooks`, text);
+        const { items, next } = pageOf(await webhooks.list(caller, { stream }), query, path);
+        return json(200, { webhooks: items.map(webhookToJson), next });
+      },
+    ),
+    apiRoute(
+      'POST',
+      WEBHOOKS,
+      {
+        call: 'WebhookService/CreateWebhook',
+        summary: 'Make a webhook; the answer alone has its secret',
+        answer: answers.WEBHOOK_WITH_SECRET,
+        body: { [JSON_TYPE]: NEW_WEBHOOK },
+      },
+      async ({ caller, names, body }) => {
+        const { name, settings, secret = '', ...start } = await body.json(NEW_WEBHOOK);
+        const request = { ...named(names), name, settings, start: startOf(start), secret };
+        const created = await webhooks.create(caller, request);
+        return json(201, { ...webhookToJson(created.webhook), secret: created.secret });
+      },
+    ),
+    apiRoute(
+      'GET',
+      `${WEBHOOKS}/{name}`,
+      {
+        call: 'WebhookService/GetWebhook',
+        summary: 'Where a webhook sends events, and how far it is',
+        answer: answers.WEBHOOK,
+      },
+      async ({ caller, names }) => json(200, webhookToJson(await webhooks.show(caller, named(names)))),
+    ),
+    apiRoute(
+      'PATCH',
+      `${WEBHOOKS}/{name}`,
+      {
+        call: 'WebhookService/SetWebhook',
+        summary: 'Change settings of a webhook; what is left out stays as it is',
+        answer: answers.WEBHOOK,
+        body: { [JSON_TYPE]: CHANGES },
+      },
+      async ({ caller, names, body }) => {
+        const settings = await body.json(CHANGES);
+        return json(200, webhookToJson(await webhooks.change(caller, { ...named(names), settings })));
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      `${WEBHOOKS}/{name}`,
+      { call: 'WebhookService/DeleteWebhook', summary: 'Delete a webhook' },
+      async ({ caller, names }) => {
+        await webhooks.delete(caller, named(names));
+        return json(200, {});
+      },
+    ),
+    ...actionRoutes(webhooks),
+  ];
+}
+
+function actionRoutes(webhooks: Service['webhooks']): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      `${WEBHOOKS}/{name}/deliveries`,
+      {
+        call: 'WebhookService/ListWebhookAttempts',
+        summary: 'The last attempts, the newest first',
+        answer: answers.ATTEMPTS,
+        query: LIMIT,
+      },
+      async ({ caller, names }, { limit = LIMITS.webhookAttempts }) => {
+        const attempts = await webhooks.attempts(caller, { ...named(names), limit });
+        return json(200, { deliveries: attempts.map(attemptToJson) });
+      },
+    ),
+    apiRoute(
+      'POST',
+      `${WEBHOOKS}/{name}/pause`,
+      { call: 'WebhookService/PauseWebhook', summary: 'Send nothing from now on', answer: answers.WEBHOOK },
+      async ({ caller, names }) => json(200, webhookToJson(await webhooks.pause(caller, named(names)))),
+    ),
+    apiRoute(
+      'POST',
+      `${WEBHOOKS}/{name}/resume`,
+      {
+        call: 'WebhookService/ResumeWebhook',
+        summary: 'Go on with the event that it paused with',
+        answer: answers.WEBHOOK,
+      },
+      async ({ caller, names }) => json(200, webhookToJson(await webhooks.resume(caller, named(names)))),
+    ),
+    apiRoute(
+      'POST',
+      `${WEBHOOKS}/{name}/test`,
+      {
+        call: 'WebhookService/TestWebhook',
+        summary: 'Send an event that is none of the stream',
+        answer: answers.ATTEMPT,
+      },
+      async ({ caller, names }) => json(200, attemptToJson(await webhooks.test(caller, named(names)))),
+    ),
+    apiRoute(
+      'POST',
+      `${WEBHOOKS}/{name}/secret`,
+      {
+        call: 'WebhookService/RotateWebhookSecret',
+        summary: 'Sign with a new secret; the answer alone has it',
+        answer: answers.WEBHOOK_WITH_SECRET,
+        body: { [JSON_TYPE]: ROTATION },
+      },
+      async ({ caller, names, body }) => {
+        const { secret = '', overlapMs = OVERLAP_MS } = await body.json(ROTATION);
+        const rotated = await webhooks.rotateSecret(caller, { ...named(names), secret, overlapMs });
+        return json(200, { ...webhookToJson(rotated.webhook), secret: rotated.secret });
+      },
+    ),
+  ];
+}
+
+function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unknown> {
+  const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
+  const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  const { lag, acknowledged, redelivered, parked, skipped } = info;
+  return {
+    ...{ name, url, pausedFor, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
+    ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
+  };
+}
+
+function attemptToJson({ id, atMs, ...attempt }: WebhookAttempt): Record<string, unknown> {
+  return { id, at: new Date(atMs).toISOString(), ...attempt };
+}

@@ -1,0 +1,69 @@
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
+import zlib from 'node:zlib';
+import { invalidArgument } from '../../base/index.js';
+
+/** Node.js has it from 22.15 on. */
+const { createZstdDecompress } = zlib as typeof zlib & { createZstdDecompress?: (options: object) => Transform };
+const ZSTD_WINDOW_LOG_MAX = 100;
+/** What `zstd` packs with, unless it is told to try harder. */
+const ZSTD_WINDOW_LOG = 21;
+
+const PIECE_BYTES = 64 * 1024;
+
+interface Encoding {
+  /** What it remembers of a body. */
+  readonly windowBytes: number;
+  readonly decoder: () => Transform;
+}
+
+/** By the names that they have in `Content-Encoding`. */
+const ENCODINGS = new Map<string, Encoding>([
+  ['gzip', { windowBytes: 2 ** 15, decoder: () => zlib.createGunzip({ chunkSize: PIECE_BYTES }) }],
+]);
+if (createZstdDecompress !== undefined)
+  ENCODINGS.set('zstd', {
+    windowBytes: 2 ** ZSTD_WINDOW_LOG,
+    decoder: () => createZstdDecompress({ chunkSize: PIECE_BYTES, params: { [ZSTD_WINDOW_LOG_MAX]: ZSTD_WINDOW_LOG } }),
+  });
+
+/** The pieces of a body as they were before its caller compressed it. */
+export interface Decoded {
+  readonly pieces: AsyncIterator<Buffer>;
+  /** Memory that this takes beside the pieces. */
+  readonly windowBytes: number;
+  readonly close: () => void;
+}
+
+/** Throws INVALID_ARGUMENT for an encoding that is not known. */
+export function decoded(request: IncomingMessage): Decoded {
+  const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
+  const encoding = ENCODINGS.get(name);
+  if (encoding === undefined && name !== 'identity')
+    throw invalidArgument(`content-encoding: it must be ${[...ENCODINGS.keys()].join(' or ')}, or left out`);
+  // Else the connection would go with the first failure, and the answer with it.
+  const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
+  if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };
+  const decoder = encoding.decoder();
+  // Whatever goes wrong shows where the pieces are read.
+  pipeline(Readable.from(pieces), decoder, () => undefined);
+  return { pieces: decoder.iterator(), windowBytes: encoding.windowBytes, close: () => decoder.destroy() };
+}
+
+/** Whether a body was not what its encoding says, by what went wrong when it was read. */
+export function isEncodingError(error: unknown): error is Error {
+  return error instanceof Error && 'code' in error && /^Z(STD)?_/.test(String(error.code));
+}
+
+export function acceptsGzip({ 'accept-encoding': accepted = '' }: IncomingHttpHeaders): boolean {
+  return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(String(accepted));
+}
+
+/** What is written to it goes to the response. */
+export function gzipTo(response: ServerResponse): Writable {
+  const gzip = zlib.createGzip({ level: zlib.constants.Z_BEST_SPEED });
+  // `pipeline` would give the response more listeners than Node.js takes without a warning in the log.
+  gzip.on('error', () => response.destroy()).pipe(response);
+  finished(response, () => gzip.destroy());
+  return gzip;
+}

@@ -1,0 +1,250 @@
+import { once } from 'node:events';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerOptions,
+  ServerResponse,
+} from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
+import { isIPv6, type Socket } from 'node:net';
+import { ConnectionLimit, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import type { Logger } from '../../raft-group/index.js';
+import { limitHandshakes, type ServerCertificates } from '../../rpc/server.js';
+import { apiRoutes } from '../routes/api-routes.js';
+import { type Answer, json, type Route } from '../routes/route.js';
+import { acceptSocket } from '../websocket/json-socket.js';
+import { type Api, RequestHandler } from './request-handler.js';
+import { RequestTurns } from './request-turns.js';
+
+/** Whether the node serves; if not, why: one sentence a reason. */
+export interface Readiness {
+  readonly ready: boolean;
+  readonly reasons: readonly string[];
+  /** What an operator should see to, though the node serves. */
+  readonly warnings?: readonly string[];
+}
+
+export interface HttpServerOptions {
+  /** Connections at a time, in place of `LIMITS.httpConnections`. */
+  readonly connections?: number;
+  /** Asked at each /readyz. */
+  readonly readiness: () => Readiness;
+  /** Asked at each /metrics. */
+  readonly exposition: () => Promise<{ readonly contentType: string; readonly body: string }>;
+  /** What it shows of itself; absent: connections are plain. */
+  readonly certificates?: ServerCertificates | undefined;
+  /** Throws unless who sends this header may read the metrics. With a `peer` the refusal is logged. */
+  readonly requireMonitor?: ((authorization: string | undefined, peer?: string) => void) | undefined;
+  /** What is served below /v1; absent: nothing. */
+  readonly api?: Api | undefined;
+  /** Other servers whose pages may call: https://shop.example. */
+  readonly origins?: readonly string[];
+  readonly logger: Logger;
+}
+
+/** How often Node looks for requests that take too long to arrive. */
+const CHECK_INTERVAL_MS = 1_000;
+
+/** What is under way gets this long when the server closes. */
+const CLOSE_GRACE_MS = 500;
+
+/** Health and metrics, and the API below /v1. */
+export class HttpServer {
+  private readonly server: Server;
+  private readonly logger: Logger;
+  private readonly handler: RequestHandler;
+
+  constructor(options: HttpServerOptions) {
+    const { certificates, api, origins = [], logger } = options;
+    this.logger = logger;
+    const routes = [...healthRoutes(options), ...(api === undefined ? [] : apiRoutes(api.service))];
+    const handler = new RequestHandler({ routes, api, origins, logger });
+    this.handler = handler;
+    const turns = new RequestTurns();
+    this.server = boundedServer(certificates, (request, response) => {
+      const sentAfterMs = handler.sentAfterMs(request.socket);
+      turns.request(request, response, () => void handler.handle(request, response, sentAfterMs));
+    });
+    const connection = certificates === undefined ? 'connection' : 'secureConnection';
+    boundConnections(this.server, connection, options.connections ?? LIMITS.httpConnections);
+    this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+      // Node.js hears no errors of it any more, and one that nobody hears ends the process. Its end tells enough.
+      socket.on('error', () => undefined);
+      turns.upgrade(request, () => {
+        if (!isWebSocket(request)) return serveWithoutUpgrade(this.server, request, socket, head);
+        const response = new ServerResponse(request);
+        response.shouldKeepAlive = false;
+        response.assignSocket(socket);
+        response.once('finish', () => socket.destroySoon());
+        void handler.handle(request, response, handler.sentAfterMs(socket), (unsent) =>
+          acceptSocket(request, socket, head, unsent),
+        );
+      });
+    });
+    this.server.on(connection, (socket) => handler.connected(socket));
+  }
+
+  /**
+   * Binds, and returns the port (the system chooses where `port` is 0). Rejects with a FlotillaError that says what to
+   * do.
+   */
+  async listen(host: string, port: number): Promise<number> {
+    try {
+      // `localhost` would be bound at ::1 alone where that comes first; a caller that dials localhost tries both.
+      this.server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port });
+      await once(this.server, 'listening');
+    } catch (cause) {
+      throw new FlotillaError('INVALID_ARGUMENT', refusalOf(host, port, cause), { cause });
+    }
+    // A failing accept (no descriptors left) is reported here; the node goes on.
+    this.server.on('error', (error) => this.logger.error({ error }, 'the HTTP server reported an error'));
+    const address = this.server.address();
+    return address !== null && typeof address === 'object' ? address.port : port;
+  }
+
+  /** Called when credentials were revoked: ends the calls under way of those who had no others. */
+  reauthenticate(): void {
+    this.handler.reauthenticate();
+  }
+
+  /** Stops listening; what is under way gets half a second. */
+  async close(): Promise<void> {
+    if (!this.server.listening) return;
+    const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
+    this.server.closeIdleConnections();
+    const cut = setTimeout(() => {
+      this.server.closeAllConnections();
+      // To the server a websocket is no connection of its own.
+      this.handler.cut();
+    }, CLOSE_GRACE_MS);
+    await closed;
+    clearTimeout(cut);
+  }
+}
+
+function isWebSocket({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === 'websocket';
+}
+
+/**
+ * Where a server takes websockets Node.js leaves it every request that wants another protocol, whichever that is. It is
+ * handed back without that wish: `curl --http2` has it with each request. The connection ends with the answer, because
+ * each time it is handed back more listens to it.
+ */
+function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Socket, head: Buffer): void {
+  const { method, url, rawHeaders } = request;
+  const lines = [`${method} ${url} HTTP/1.1`, 'Connection: close'];
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    if (!/^(upgrade|connection|http2-settings)$/i.test(rawHeaders[at] ?? ''))
+      lines.push(`${rawHeaders[at]}: ${rawHeaders[at + 1]}`);
+  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]));
+  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket);
+}
+
+function boundedServer(certificates: ServerCertificates | undefined, handler: RequestListener): Server {
+  const options = {
+    maxHeaderSize: LIMITS.httpHeaderBytes,
+    headersTimeout: LIMITS.httpHeadersTimeoutMs,
+    // Events may go on coming for days; a body that is held as a whole has a time of its own.
+    requestTimeout: 0,
+    keepAliveTimeout: LIMITS.httpIdleMs,
+    connectionsCheckingInterval: CHECK_INTERVAL_MS,
+  };
+  const server =
+    certificates === undefined ? createServer(options, handler) : secureServer(certificates, options, handler);
+  server.maxHeadersCount = LIMITS.httpHeaders;
+  // Ends a reader that takes nothing of its answer, too.
+  server.timeout = LIMITS.httpIdleMs;
+  // A client is not told to go on with a body that would not be read.
+  server.on('checkContinue', handler);
+  return server;
+}
+
+function secureServer(certificates: ServerCertificates, options: ServerOptions, handler: RequestListener): Server {
+  const secure = { ...options, ...certificates.options, handshakeTimeout: LIMITS.tlsHandshakeMs };
+  const server = createSecureServer(secure, handler);
+  certificates.follow(server);
+  limitHandshakes(server);
+  return server;
+}
+
+/** Node itself would turn a newcomer away, and with it probes, which send their request at once. */
+function boundConnections(server: Server, event: 'connection' | 'secureConnection', most: number): void {
+  const limit = new ConnectionLimit<Socket>(most);
+  server.on(event, (socket: Socket) => {
+    socket.once('close', () => limit.closed(socket));
+    limit.opened(socket);
+  });
+  server.on('request', ({ socket }: IncomingMessage, response: ServerResponse) => {
+    limit.busy(socket);
+    response.once('close', () => limit.rested(socket));
+  });
+  server.on('upgrade', ({ socket }: IncomingMessage) => limit.busy(socket));
+}
+
+function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptions): Route[] {
+  const metrics = sharedByTurn(exposition);
+  const live = async (): Promise<Answer> => json(200, { live: true });
+  const mayMonitor = (authorization: string | undefined): boolean => {
+    try {
+      requireMonitor?.(authorization);
+      return true;
+    } catch (error) {
+      if (error instanceof FlotillaError) return false;
+      throw error;
+    }
+  };
+  return [
+    { method: 'GET', path: '/livez', run: live },
+    { method: 'GET', path: '/healthz', run: live },
+    {
+      method: 'GET',
+      path: '/readyz',
+      run: async ({ headers }) => {
+        const { warnings = [], ...probed } = readiness();
+        // They name streams.
+        return readinessAnswer({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
+      },
+    },
+    {
+      method: 'GET',
+      path: '/metrics',
+      run: async ({ headers, address }) => {
+        requireMonitor?.(headers.authorization, address);
+        return { status: 200, ...(await metrics()) };
+      },
+    },
+  ];
+}
+
+/** Each takes milliseconds: all that ask in one turn of the event loop get the same. */
+function sharedByTurn<Result>(make: () => Promise<Result>): () => Promise<Result> {
+  let made: Promise<Result> | undefined;
+  return () => {
+    if (made === undefined)
+      setImmediate(() => {
+        made = undefined;
+      });
+    made ??= make();
+    return made;
+  };
+}
+
+function readinessAnswer({ ready, reasons, warnings = [] }: Readiness): Answer {
+  return json(ready ? 200 : 503, { ready, reasons, ...(warnings.length === 0 ? {} : { warnings }) });
+}
+
+const REFUSALS: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'the port is taken; end what uses it, or choose another with --http-port (0 turns HTTP off)',
+  EACCES: 'this user may not use the port; choose one above 1023 with --http-port',
+  EADDRNOTAVAIL: "this host doesn't have the address; check --host",
+  ENOTFOUND: "this host doesn't have the address; check --host",
+};
+
+function refusalOf(host: string, port: number, error: unknown): string {
+  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
+  const why = REFUSALS[code] ?? `${messageOf(error)}; check --host and --http-port`;
+  return `can't serve HTTP on ${isIPv6(host) ? `[${host}]` : host}:${port}: ${why}`;
+}

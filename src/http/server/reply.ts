@@ -1,0 +1,121 @@
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import type { Writable } from 'node:stream';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
+import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
+import type { Answer, Send } from '../routes/route.js';
+import { acceptsGzip, gzipTo } from './compression.js';
+import type { Problem } from './problem.js';
+
+const PROBLEM_TYPE = 'application/problem+json';
+
+/** Texts that are shorter than this hardly get smaller. */
+const COMPRESSED_LENGTH_MIN = 1024;
+
+type Headers = Readonly<Record<string, string | number>>;
+
+/** What goes back for one request. */
+export class Reply {
+  /** Aborted when the caller is gone, or has its answer. */
+  readonly signal: AbortSignal;
+  private readonly request: IncomingMessage;
+  private readonly response: ServerResponse;
+  private readonly takesGzip: boolean;
+  private readonly unsent: UnsentResponses;
+
+  /** `unsent`: what callers have not taken of all answers. */
+  constructor(request: IncomingMessage, response: ServerResponse, unsent: UnsentResponses) {
+    const ended = new AbortController();
+    response.once('close', () => ended.abort());
+    this.signal = ended.signal;
+    this.request = request;
+    this.response = response;
+    this.unsent = unsent;
+    this.takesGzip = request.method !== 'HEAD' && acceptsGzip(request.headers);
+  }
+
+  async send({ status, contentType, headers, body, heartbeat }: Answer): Promise<void> {
+    if (typeof body === 'string') return this.sendText(status, contentType, body, headers);
+    const { request, response, signal } = this;
+    let output: Writable | undefined;
+    // What goes on and on is not compressed: each event has to leave at once.
+    const begin = (): Writable => {
+      output ??= this.begin(
+        status,
+        { ...headers, 'Content-Type': contentType },
+        this.takesGzip && heartbeat === undefined,
+      );
+      return output;
+    };
+    const pieces = new ResponseSender<string | Uint8Array>({
+      encode: (piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece),
+      sink: { write: (piece, written) => begin().write(piece, written) },
+      unsent: this.unsent,
+      signal: () => signal,
+      reset: () => this.cut(),
+    });
+    const leave = (): void => pieces.break(new FlotillaError('CANCELLED', 'the caller is gone'));
+    if (signal.aborted) leave();
+    else signal.addEventListener('abort', leave, { once: true });
+    const beat = (): unknown => response.headersSent && !response.writableNeedDrain && response.write(heartbeat);
+    const timer = heartbeat === undefined ? undefined : setInterval(beat, LIMITS.httpHeartbeatMs);
+    const send = (piece: string | Uint8Array): ReturnType<Send> => {
+      if (request.method !== 'HEAD') return pieces.send(piece);
+      // It wants no more, also of an answer that would go on for ever.
+      begin();
+      response.end();
+      return undefined;
+    };
+    try {
+      await body(Object.assign(send, { whenOpen: () => pieces.whenOpen() }));
+      begin().end();
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  /** Ends the connection, which tells that the answer is not whole. */
+  cut(): void {
+    this.response.destroy();
+  }
+
+  /** What went wrong, as RFC 9457 has it. */
+  sendProblem({ status, code, ...rest }: Problem, headers: Headers = {}): void {
+    const { response } = this;
+    // What was sent can't be taken back: that it is not whole shows by the end of the connection.
+    if (response.headersSent) {
+      response.socket?.destroySoon();
+      return;
+    }
+    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest };
+    const text = `${JSON.stringify(problem)}\n`;
+    const waitSeconds = headers['Retry-After'];
+    // An EventSource gives up for good at any status but 200, and comes again where a stream ends.
+    if (waitSeconds !== undefined && isEventSource(this.request.headers))
+      this.sendText(200, EVENT_STREAM_TYPE, `retry: ${1000 * Number(waitSeconds)}\n: ${text}\n`);
+    else this.sendText(status, PROBLEM_TYPE, text, headers);
+  }
+
+  private sendText(status: number, contentType: string, text: string, headers: Headers = {}): void {
+    if (this.response.destroyed) return;
+    const isCompressed = this.takesGzip && text.length >= COMPRESSED_LENGTH_MIN;
+    const length = isCompressed ? {} : { 'Content-Length': Buffer.byteLength(text) };
+    const output = this.begin(status, { ...headers, ...length, 'Content-Type': contentType }, isCompressed);
+    output.end(this.request.method === 'HEAD' ? undefined : text);
+  }
+
+  /** Sends the head; the body is to be written to what this returns. */
+  private begin(status: number, headers: Headers, isCompressed: boolean): Writable {
+    const { request, response } = this;
+    const hasBody = 'content-length' in request.headers || 'transfer-encoding' in request.headers;
+    // A connection with a body that was not read to its end can't be used for another request.
+    if (hasBody && !request.complete) response.shouldKeepAlive = false;
+    response.writeHead(status, {
+      ...headers,
+      ...(isCompressed && { 'Content-Encoding': 'gzip' }),
+      'Cache-Control': 'no-store',
+      'X-Content-Type-Options': 'nosniff',
+    });
+    return isCompressed ? gzipTo(response) : response;
+  }
+}

@@ -1,0 +1,161 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import type { ReadTurns } from '../../stream/index.js';
+import {
+  JSON_TYPE,
+  type JsonCutter,
+  type JsonText,
+  LineCutter,
+  NDJSON_TYPE,
+  PendingText,
+  ValueCutter,
+} from '../events/json-texts.js';
+import { BODY, checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
+import type { BodyMemory, BodyShare } from './body-memory.js';
+import { decoded, isEncodingError } from './compression.js';
+
+export interface RequestBodyOptions {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** Aborted when the caller is gone, or has its answer. */
+  readonly signal: AbortSignal;
+  readonly memory: BodyMemory;
+  /** Shared by all bodies that are made into events, so that none holds the event loop. */
+  readonly turns: ReadTurns;
+}
+
+type OnText = (text: JsonText) => Promise<void> | void;
+
+/** A body that is read only if a route asks for it. What was read counts as held until it is given back. */
+export class RequestBody {
+  private readonly options: RequestBodyOptions;
+  private share: BodyShare | undefined;
+  /** The sender, once it is authenticated. */
+  principal = '';
+  /** What a body names that was read as JSON. */
+  subject: Readonly<Record<string, unknown>> = {};
+
+  constructor(options: RequestBodyOptions) {
+    this.options = options;
+  }
+
+  /**
+   * The content type, one of these. Web pages may send others to any server without asking first, also to one on the
+   * machine of who looks at them.
+   */
+  typeAmong(types: readonly string[]): string {
+    const [type = ''] = (this.options.request.headers['content-type'] ?? '').toLowerCase().split(';', 1);
+    const known = types.find((each) => each === type.trim());
+    if (known !== undefined) return known;
+    throw invalidArgument(
+      `content-type: it must be ${types.join(' or ')}, such as: curl -H 'content-type: ${types[0]}'`,
+    );
+  }
+
+  /** The whole body, a JSON value that is what the schema asks for. */
+  async json<S extends Schema>(schema: S): Promise<ValueOf<S>> {
+    this.typeAmong([JSON_TYPE]);
+    const pending = new PendingText();
+    for await (const piece of this.pieces(LIMITS.httpSettingsBytes)) pending.add(piece);
+    const { text } = pending.cut();
+    let value: unknown;
+    try {
+      value = JSON.parse(text);
+    } catch (error) {
+      throw invalidArgument(`${BODY}: not JSON: ${messageOf(error)}`, { cause: error });
+    }
+    if (typeof value === 'object') this.subject = { ...value };
+    return checkValue(schema, value, BODY);
+  }
+
+  /** The whole body, which is the data of one event. */
+  async bytes(): Promise<Uint8Array> {
+    const pending = new PendingText();
+    for await (const piece of this.pieces(LIMITS.httpEventBytes)) pending.add(piece);
+    return pending.bytes;
+  }
+
+  /** Hands over each text of a body of many, and waits where `onText` returns a promise; see {@link JsonCutter}. */
+  async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
+    const cutter: JsonCutter = type === NDJSON_TYPE ? new LineCutter() : new ValueCutter();
+    for await (const piece of this.pieces(bytesMax)) await this.inTurns(cutter.take(piece), onText);
+    await this.inTurns(cutter.end(), onText);
+    // What is made of all of them together takes its time, too.
+    if (this.options.turns.isDue) await this.options.turns.next();
+  }
+
+  private async inTurns(texts: Iterable<JsonText>, onText: OnText): Promise<void> {
+    const { turns } = this.options;
+    for (const text of texts) {
+      if (turns.isDue) await turns.next();
+      const taken = text.isBlank === true ? this.memory.release(text.bytes) : onText(text);
+      if (taken !== undefined) await taken;
+    }
+  }
+
+  /** What it holds, with what is made of it. */
+  get memory(): BodyShare {
+    this.share ??= this.options.memory.open(this.principal, this.options.signal);
+    return this.share;
+  }
+
+  /** Whatever is still held of it is given back. */
+  close(): void {
+    this.share?.close();
+  }
+
+  /** A body with a bound is held as a whole, and has a time in which it must be there. */
+  private async *pieces(bytesMax: number): AsyncGenerator<Buffer, void, void> {
+    const { request, response, signal } = this.options;
+    const tooLarge = () => new FlotillaError('MESSAGE_TOO_LARGE', `${BODY}: it is larger than ${bytesMax} bytes`);
+    if (Number(request.headers['content-length'] ?? 0) > bytesMax) throw tooLarge();
+    const { pieces, windowBytes, close } = decoded(request);
+    if (request.headers.expect !== undefined) response.writeContinue();
+    const isEndless = bytesMax === Number.POSITIVE_INFINITY;
+    const { late, end } = isEndless ? NEVER_LATE : lateness(LIMITS.httpBodyMs);
+    const hold = (bytes: number) => (isEndless ? this.memory.holdBriefly(bytes) : this.memory.hold(bytes));
+    try {
+      if (windowBytes > 0) await hold(windowBytes);
+      for (let bytes = 0; ; ) {
+        const next = pieces.next().catch(refuse);
+        const { done, value: piece } = await (late === undefined ? next : Promise.race([next, late]));
+        if (done === true) return;
+        if (signal.aborted) gone();
+        bytes += piece.byteLength;
+        if (bytes > bytesMax) throw tooLarge();
+        await hold(piece.byteLength);
+        yield piece;
+      }
+    } finally {
+      end();
+      close();
+    }
+  }
+}
+
+function refuse(error: unknown): never {
+  if (isEncodingError(error))
+    throw invalidArgument(`${BODY}: it is not what its content-encoding says: ${error.message}`, { cause: error });
+  return gone();
+}
+
+function gone(): never {
+  throw new FlotillaError('CANCELLED', 'the caller is gone');
+}
+
+interface Lateness {
+  /** Rejects when the time is over. It remembers each race that it was in, so what may go on for ever has none. */
+  readonly late: Promise<never> | undefined;
+  readonly end: () => void;
+}
+
+const NEVER_LATE: Lateness = { late: undefined, end: () => undefined };
+
+function lateness(ms: number): Lateness {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_, reject) => {
+    const message = `${BODY}: it was not there after ${ms} ms; nothing was done`;
+    timer = setTimeout(() => reject(new FlotillaError('DEADLINE_EXCEEDED', message)), ms);
+  });
+  return { late, end: () => clearTimeout(timer) };
+}

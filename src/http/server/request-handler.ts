@@ -1,0 +1,302 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isIP, type Socket } from 'node:net';
+import {
+  type Caller,
+  ERRORS,
+  type ErrorCode,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  NOBODY,
+} from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
+import type { Logger } from '../../raft-group/index.js';
+import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server.js';
+import type { Service } from '../../service/index.js';
+import { ReadTurns } from '../../stream/index.js';
+import { acceptsEventStream } from '../events/read.js';
+import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
+import { credentialIn } from '../websocket/json-socket.js';
+import { BodyMemory } from './body-memory.js';
+import { Origins } from './origins.js';
+import { isRefusal, type Problem, problemOf } from './problem.js';
+import { Reply } from './reply.js';
+import { RequestBody } from './request-body.js';
+
+/** What is served below /v1, and to whom. */
+export interface Api {
+  readonly service: Service;
+  /** Throws UNAUTHENTICATED unless who sends this header is let in. */
+  readonly authenticate: (authorization: string | undefined) => Caller;
+  /** Hears how each call ended, by the name that it has over gRPC, with what it names. */
+  readonly onAnswered: (
+    call: string,
+    by: { readonly caller: Caller; readonly peer: string },
+    code: ErrorCode | 'OK',
+    names: Readonly<Record<string, unknown>>,
+  ) => void;
+  readonly onConnected?: OnConnected | undefined;
+  /** A failure that is a defect of the node's own. */
+  readonly onDefect: (error: unknown) => void;
+}
+
+export interface RequestHandlerOptions {
+  readonly routes: readonly Route[];
+  readonly api: Api | undefined;
+  /** See {@link Origins}. */
+  readonly origins: readonly string[];
+  readonly logger: Logger;
+}
+
+/** One that is under way. */
+interface Call {
+  readonly reply: Reply;
+  readonly route: Route;
+  readonly socket: Socket;
+  /** It may last for days, and takes little. */
+  readonly isEventStream: boolean;
+  authorization: string | undefined;
+  caller: Caller;
+  cancelExpiry: () => void;
+}
+
+/** Opens the websocket that a request asks for; `unsent`: what callers have not taken of all answers. */
+type Accept = (unsent: UnsentResponses) => ReturnType<Upgrade['accept']>;
+
+interface Calling {
+  readonly route: Route;
+  readonly reply: Reply;
+  readonly parts: Omit<Request, 'caller' | 'upgrade'>;
+  readonly socket: Socket;
+  readonly accept: Accept | undefined;
+}
+
+/** Finds the route of a request, and sends what that answers, or why it does not. */
+export class RequestHandler {
+  private readonly options: RequestHandlerOptions;
+  private readonly router: Router;
+  private readonly origins: Origins;
+  private readonly turns = new ReadTurns({ nowMs: () => performance.now(), soon: (run) => setImmediate(run) });
+  private readonly memory = new BodyMemory();
+  private readonly unsent = new UnsentResponses(LIMITS.httpUnsentBytes);
+  /** When a connection was there, or had its last answer. */
+  private readonly freeSinceMs = new WeakMap<Socket, number>();
+  private readonly calls = new Set<Call>();
+  /** Connections that `onConnected` has heard of. */
+  private readonly told = new WeakSet<Socket>();
+
+  constructor(options: RequestHandlerOptions) {
+    this.options = options;
+    this.router = new Router(options.routes);
+    this.origins = new Origins(options.origins);
+  }
+
+  /** What it sends counts as sent later than now: how long it has waited in the system can't be told. */
+  connected(socket: Socket): void {
+    this.freeSinceMs.set(socket, performance.now());
+  }
+
+  /** Of `performance.now()`: what arrives on this connection now was sent after that. */
+  sentAfterMs(socket: Socket): number {
+    return this.freeSinceMs.get(socket) ?? 0;
+  }
+
+  /** `accept`: opens the websocket that it asks for. Never rejects. */
+  async handle(
+    request: IncomingMessage,
+    response: ServerResponse,
+    sentAfterMs: number,
+    accept?: Accept,
+  ): Promise<void> {
+    const { socket, method = '', url = '', headers } = request;
+    const reply = new Reply(request, response, this.unsent);
+    response.once('close', () => this.connected(socket));
+    if (this.origins.greet(request, response)) return;
+    const [path = '', query = ''] = url.split(/\?(.*)/s, 2);
+    const found = this.router.find(path);
+    if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: NOWHERE });
+    const { names, routes } = found;
+    const route = routes.get(method === 'HEAD' ? 'GET' : method);
+    if (route === undefined) {
+      const methods = [...routes.keys()].flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : each)).join(', ');
+      const detail = `only ${methods} are answered here`;
+      return reply.sendProblem({ status: 405, code: 'INVALID_ARGUMENT', detail }, { Allow: methods });
+    }
+    const { signal } = reply;
+    const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
+    const address = socket.remoteAddress ?? '';
+    const parts = { names, query: new URLSearchParams(query), headers, address, body, signal, sentAfterMs };
+    if (route.operation === undefined) await this.run(route, { ...parts, caller: NOBODY, upgrade: undefined }, reply);
+    else await this.call({ route, reply, parts, socket, accept });
+    body.close();
+  }
+
+  /** Runs a route for those who may call. */
+  private async call({ route, reply, parts, socket, accept }: Calling): Promise<void> {
+    // Where it is gone they are not known any more.
+    const address = `${socket.remoteAddress}:${socket.remotePort}`;
+    const call: Call = {
+      route,
+      reply,
+      socket,
+      isEventStream: acceptsEventStream(parts.headers) && route.method === 'GET',
+      authorization: undefined,
+      caller: NOBODY,
+      cancelExpiry: () => undefined,
+    };
+    const onAnswered: Upgrade['onAnswered'] = (name, code) => {
+      const names = { ...parts.names, ...parts.body.subject };
+      this.options.api?.onAnswered(`/flotilla.v1.${name}`, { caller: call.caller, peer: address }, code, names);
+    };
+    const authenticate = (credential: string): Caller => this.admitLater(call, credential);
+    const upgrade = accept && { accept: () => accept(this.unsent), address, authenticate, onAnswered };
+    let code: ErrorCode | 'OK';
+    this.calls.add(call);
+    try {
+      requireOwnName(parts.headers.host, socket);
+      if (accept !== undefined) this.origins.requireForSocket(parts.headers);
+      const caller = this.admit(call, authorizationIn(parts.headers));
+      parts.body.principal = caller.principal;
+      code = await this.run(route, { ...parts, caller, upgrade }, reply);
+    } catch (error) {
+      code = this.fail(error, reply);
+    }
+    call.cancelExpiry();
+    this.calls.delete(call);
+    onAnswered(route.operation?.call ?? route.path, code);
+  }
+
+  /** Says who calls by this header. Throws UNAUTHENTICATED, and TOO_MANY_REQUESTS. */
+  private admit(call: Call, authorization: string | undefined): Caller {
+    call.authorization = authorization;
+    call.caller = this.identify(call);
+    this.requireCapacity(call);
+    this.tellOf(call);
+    call.cancelExpiry = whenExpired(call.caller, () => this.reauthenticateCall(call));
+    return call.caller;
+  }
+
+  /** A websocket has one credential for life: its subscriptions would outlast the revocation of an earlier one. */
+  private admitLater(call: Call, credential: string): Caller {
+    const { authorization, caller } = call;
+    if (authorization !== undefined) throw invalidArgument('credential: this websocket has one; open another');
+    try {
+      return this.admit(call, `Bearer ${credential}`);
+    } catch (error) {
+      Object.assign(call, { authorization, caller });
+      throw error;
+    }
+  }
+
+  private tellOf({ caller, socket }: Call): void {
+    if (caller === NOBODY || this.told.has(socket)) return;
+    this.told.add(socket);
+    const onClosed = this.options.api?.onConnected?.(caller);
+    if (onClosed !== undefined) socket.once('close', onClosed);
+  }
+
+  private async run(route: Route, request: Request, reply: Reply): Promise<ErrorCode | 'OK'> {
+    try {
+      const answer = await route.run(request);
+      if (answer !== undefined) await reply.send(answer);
+      return 'OK';
+    } catch (error) {
+      return this.fail(error, reply, route.path);
+    }
+  }
+
+  private identify({ authorization, route, socket }: Call): Caller {
+    try {
+      const caller = this.options.api?.authenticate(authorization);
+      return caller === undefined ? NOBODY : { ...caller, address: `${socket.remoteAddress}:${socket.remotePort}` };
+    } catch (error) {
+      if (authorization === undefined && route.operation?.isOpen === true) return NOBODY;
+      throw error;
+    }
+  }
+
+  /** Ends the calls under way of those who would not be let in any more. */
+  reauthenticate(): void {
+    for (const call of this.calls) this.reauthenticateCall(call);
+  }
+
+  /** Ends all calls under way. */
+  cut(): void {
+    for (const { reply } of this.calls) reply.cut();
+  }
+
+  private reauthenticateCall(call: Call): void {
+    try {
+      this.identify(call);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      call.reply.cut();
+    }
+  }
+
+  private requireCapacity({ caller, isEventStream, socket }: Call): void {
+    const { account, principal } = caller;
+    const [inAll, ofOne] = isEventStream
+      ? [LIMITS.httpEventStreams, LIMITS.httpEventStreamsPerPrincipal]
+      : [LIMITS.httpCalls, LIMITS.httpCallsPerPrincipal];
+    const most = caller === NOBODY ? LIMITS.callsOfNobody : account && ofOne;
+    const alike = [...this.calls].filter((call) => call.isEventStream === isEventStream);
+    const own = alike.filter((call) => call.caller.principal === principal);
+    const ofAddress = caller === NOBODY ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
+    if ((most !== undefined && own.length > most) || ofAddress.length > LIMITS.callsOfNobodyPerAddress)
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        `${principal} has too many calls under way over HTTP: use another node`,
+      );
+    if (alike.length <= inAll) return;
+    throw new FlotillaError(
+      'TOO_MANY_REQUESTS',
+      `this node answers ${inAll} calls of this kind over HTTP already: use another node, gRPC, or try again`,
+    );
+  }
+
+  private fail(error: unknown, reply: Reply, path?: string): ErrorCode {
+    const { logger, api } = this.options;
+    const problem = isRefusal(error) ? problemOf(error) : undefined;
+    if (problem === undefined) api?.onDefect(error);
+    // A caller that is gone ends what was going on for it, in one way or another.
+    if (reply.signal.aborted) return 'CANCELLED';
+    if (problem === undefined) logger.error({ error, path }, 'an HTTP request failed');
+    const { code, retryAfterMs = 1000 } = problem ?? FAILURE;
+    reply.sendProblem(problem ?? FAILURE, {
+      ...(code === 'UNAUTHENTICATED' && { 'WWW-Authenticate': 'Bearer' }),
+      ...(ERRORS[code].retryable && { 'Retry-After': Math.ceil(retryAfterMs / 1000) }),
+    });
+    return code;
+  }
+}
+
+const FAILURE: Problem = {
+  status: ERRORS.INTERNAL.http,
+  code: 'INTERNAL',
+  detail: "the request failed; the node's log has the details",
+};
+
+/** A browser can't write this header for a websocket. */
+function authorizationIn({ authorization, ...headers }: Request['headers']): string | undefined {
+  const credential = credentialIn(headers['sec-websocket-protocol']);
+  return authorization ?? (credential && `Bearer ${credential}`);
+}
+
+const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
+
+/**
+ * A web page can have a name of its own lead to this machine, and is then let in to what it finds there as if that were
+ * its own server. It can't hide that name. Where there are keys it has none.
+ */
+function requireOwnName(host: string | undefined, socket: Socket): void {
+  const name = (host ?? '').replace(/:\d*$/, '').toLowerCase();
+  const isOwn = !name.includes('.') || name.endsWith('.localhost') || isIP(name) !== 0;
+  if (isOwn || 'encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return;
+  throw new FlotillaError(
+    'PERMISSION_DENIED',
+    `host: ${excerpt(name)} is no name of this machine: call the node as localhost or by its address`,
+  );
+}
+
+const NOWHERE = 'nothing is served here; there are /livez, /readyz, /metrics, and what /v1/docs shows';

@@ -1,0 +1,21 @@
+import { invalidArgument } from '../../base/index.js';
+import type { Service } from '../../service/index.js';
+import type { Route } from '../routes/route.js';
+import { SocketSession } from './socket-session.js';
+
+/** Publishing and following over a websocket. */
+export function socketRoutes(service: Service): Route[] {
+  const run: Route['run'] = async ({ names, caller, upgrade }) => {
+    if (upgrade === undefined) throw invalidArgument('upgrade: open this path as a websocket, with ws:// or wss://');
+    const socket = await upgrade.accept();
+    await new SocketSession({ ...upgrade, service, socket, caller, stream: names['stream'] ?? '' }).run();
+    return undefined;
+  };
+  const operation = {
+    call: 'EventService/Socket',
+    summary: 'Publish and follow',
+    isOpen: true,
+    isSocket: true,
+  } as const;
+  return [{ method: 'GET', path: '/v1/streams/{stream}/socket', operation, run }];
+}

@@ -1,0 +1,201 @@
+import { type Caller, type ErrorCode, FlotillaError, invalidArgument, LIMITS, NOBODY } from '../../base/index.js';
+import type { Service } from '../../service/index.js';
+import { parseRecord, sentEventFromValue } from '../../wire/index.js';
+import { contentOf, receiptToJson } from '../events/append.js';
+import { READ_QUERY, readOf } from '../events/read.js';
+import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
+import { ANSWERS, settlementOf } from '../routes/group-routes.js';
+import { isRefusal } from '../server/problem.js';
+import type { JsonSocket } from './json-socket.js';
+import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
+
+const TEXT = { type: 'string' } as const;
+const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;
+
+/** What a caller may say, by its `op`. */
+const MESSAGES = {
+  authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
+  subscribe: {
+    type: 'object',
+    properties: { ...READ_QUERY, op: TEXT, id: TEXT, group: TEXT, credit: COUNT },
+    required: ['id'],
+  },
+  unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
+  publish: {
+    type: 'object',
+    properties: { op: TEXT, ref: TEXT, events: { type: 'array', items: {} } },
+    required: ['events'],
+  },
+  ack: {
+    type: 'object',
+    properties: { ...ANSWERS.properties, op: TEXT, id: TEXT, ref: TEXT, count: COUNT },
+    required: ['id'],
+  },
+} as const satisfies Record<string, Schema>;
+
+type Message<Op extends keyof typeof MESSAGES> = ValueOf<(typeof MESSAGES)[Op]>;
+
+export interface SocketSessionOptions {
+  readonly service: Pick<Service, 'events' | 'groups'>;
+  readonly socket: JsonSocket;
+  readonly stream: string;
+  /** IP:PORT of the caller. */
+  readonly address: string;
+  /** NOBODY where it has still to say who it is. */
+  readonly caller: Caller;
+  /** Throws UNAUTHENTICATED. */
+  readonly authenticate: (credential: string) => Caller;
+  /** Hears how each call ended, by the name that it has over gRPC. */
+  readonly onAnswered: (call: string, code: ErrorCode | 'OK') => void;
+}
+
+/** Publishing to a stream, and following it, over one connection. Messages are dealt with one after another. */
+export class SocketSession {
+  private readonly options: SocketSessionOptions;
+  private readonly subscriptions = new Map<string, { readonly of: Subscription; readonly ending: AbortController }>();
+  private caller: Caller;
+  private failWith: (defect: unknown) => void = () => undefined;
+  private readonly failed = new Promise<never>((_, reject) => {
+    this.failWith = reject;
+  });
+
+  constructor(options: SocketSessionOptions) {
+    this.options = options;
+    this.caller = options.caller;
+    // Once the connection has ended nobody waits for it.
+    this.failed.catch(() => undefined);
+  }
+
+  /** Resolves when the connection has ended. Rejects with CANCELLED where that broke, and for a defect. */
+  async run(): Promise<void> {
+    const { socket } = this.options;
+    const late = setTimeout(() => socket.refuse('say who calls: authenticate'), LIMITS.socketLoginMs);
+    if (this.caller !== NOBODY) clearTimeout(late);
+    try {
+      await Promise.race([this.receive(late), this.failed]);
+    } finally {
+      clearTimeout(late);
+      for (const { ending } of this.subscriptions.values()) ending.abort();
+    }
+  }
+
+  private async receive(late: NodeJS.Timeout): Promise<void> {
+    const { socket } = this.options;
+    for await (const text of socket.texts()) {
+      let about: Readonly<Record<string, string>> = {};
+      try {
+        if (text === undefined) throw invalidArgument('message: send JSON as text, not as bytes');
+        const message = Object.fromEntries(parseRecord(text, 'message'));
+        about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
+        await this.take(message['op'], message);
+        if (this.caller !== NOBODY) clearTimeout(late);
+      } catch (error) {
+        if (!isRefusal(error)) throw error;
+        await socket.fail(error, about);
+      }
+    }
+  }
+
+  private async take(op: unknown, message: unknown): Promise<void> {
+    const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
+      checkValue(MESSAGES[name], message, name) as Message<Op>;
+    if (op === 'authenticate') {
+      const { credential } = check(op);
+      this.caller = await this.answered('EventService/Socket', async () => this.options.authenticate(credential));
+      return await this.options.socket.send({ op: 'authenticated' });
+    }
+    if (this.caller === NOBODY) {
+      this.options.onAnswered('EventService/Socket', 'UNAUTHENTICATED');
+      throw new FlotillaError('UNAUTHENTICATED', 'op: authenticate comes first');
+    }
+    switch (op) {
+      case 'subscribe':
+        return this.subscribe(check(op));
+      case 'unsubscribe':
+        return this.find(check(op).id).ending.abort();
+      case 'publish':
+        return await this.publish(check(op));
+      case 'ack': {
+        const { id, ref = '', count = 0, ...answers } = check(op);
+        await this.find(id).of.answer({ ref, count, ...settlementOf(answers) });
+        return;
+      }
+      default:
+        throw invalidArgument(`op: there are ${Object.keys(MESSAGES).join(', ')}`);
+    }
+  }
+
+  private async publish({ ref, events }: Message<'publish'>): Promise<void> {
+    const { service, stream, socket } = this.options;
+    const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromValue(each, `events[${at}]`)));
+    const outcome = await this.answered(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
+      isDurable
+        ? receiptToJson(await service.events.append(this.caller, { stream, content }))
+        : { nodes: await service.events.publish(this.caller, { stream, content }) },
+    );
+    await socket.send({ op: 'published', ref, ...outcome });
+  }
+
+  private subscribe({ op: _, id, group, credit, ...query }: Message<'subscribe'>): void {
+    const { service, socket, stream, address } = this.options;
+    if (this.subscriptions.has(id)) throw invalidArgument('id: another subscription has it; end that one first');
+    if (this.subscriptions.size >= LIMITS.socketSubscriptions)
+      throw new FlotillaError(
+        'LIMIT_REACHED',
+        `a websocket follows ${LIMITS.socketSubscriptions} things at most: open another`,
+      );
+    const { meter } = this.caller;
+    const caller = meter === undefined ? this.caller : { ...this.caller, meter: meter.again() };
+    const options = { id, service, caller, socket };
+    if (group !== undefined && Object.keys(query).length > 0)
+      throw invalidArgument(`${Object.keys(query)[0]}: a group has its own filter and position`);
+    const subscription =
+      group === undefined
+        ? new TailSubscription({ ...options, credit: credit ?? Number.POSITIVE_INFINITY }, readOf({ stream }, query))
+        : new GroupSubscription({ ...options, credit: credit ?? GROUP_CREDIT }, { stream, group, address });
+    const ending = new AbortController();
+    this.subscriptions.set(id, { of: subscription, ending });
+    const call = group === undefined ? 'EventService/Read' : 'GroupService/Consume';
+    this.follow(id, ending.signal, () => this.answered(call, () => subscription.run(ending.signal))).catch(
+      this.failWith,
+    );
+  }
+
+  private async follow(id: string, signal: AbortSignal, run: () => Promise<void>): Promise<void> {
+    const { socket } = this.options;
+    try {
+      await run();
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      if (!signal.aborted) return await socket.fail(error, { id });
+    } finally {
+      this.subscriptions.delete(id);
+    }
+    await socket.send({ op: 'unsubscribed', id });
+  }
+
+  private async answered<Answer>(call: string, run: () => Promise<Answer>): Promise<Answer> {
+    try {
+      const answer = await run();
+      this.options.onAnswered(call, 'OK');
+      return answer;
+    } catch (error) {
+      this.options.onAnswered(call, error instanceof FlotillaError ? error.code : 'INTERNAL');
+      throw error;
+    }
+  }
+
+  private find(id: string): { readonly of: Subscription; readonly ending: AbortController } {
+    const found = this.subscriptions.get(id);
+    if (found !== undefined) return found;
+    throw invalidArgument('id: there is no subscription of that id');
+  }
+}
+
+function textAt(message: Readonly<Record<string, unknown>>, name: string): (readonly [string, string])[] {
+  const value = message[name];
+  return typeof value === 'string' ? [[name, value]] : [];
+}
+
+/** Events of a group that a caller has at a time where it does not say. */
+const GROUP_CREDIT = 100;

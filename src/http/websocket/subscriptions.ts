@@ -1,0 +1,152 @@
+import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
+import type { Event } from '../../event/index.js';
+import type { MemberAnswer, MemberRequest, ReadRequest, ReadSink, Service } from '../../service/index.js';
+import type { Settlement } from '../../stream/index.js';
+import { eventToJson, nonDurableToJson } from '../../wire/index.js';
+import { deliveryToJson } from '../routes/group-routes.js';
+import type { JsonSocket } from './json-socket.js';
+
+/** What a caller says of the events that it has. */
+export interface Answers extends Omit<Settlement, 'batch'> {
+  /** Of events that need none by themselves: so many more are welcome. */
+  readonly count: number;
+  /** Comes back with the outcome. */
+  readonly ref: string;
+}
+
+/** What a websocket follows. */
+export interface Subscription {
+  /** Resolves when `signal` is aborted, and rejects when there is nothing to follow any more. */
+  run(signal: AbortSignal): Promise<void>;
+  /** Throws INVALID_ARGUMENT. */
+  answer(answers: Answers): unknown;
+}
+
+export interface SubscriptionOptions {
+  readonly id: string;
+  readonly service: Pick<Service, 'events' | 'groups'>;
+  readonly caller: Caller;
+  readonly socket: JsonSocket;
+  /** So many events may be with the caller unanswered. */
+  readonly credit: number;
+}
+
+/** All that a stream has, and what comes. */
+export class TailSubscription implements Subscription {
+  private readonly options: SubscriptionOptions;
+  private readonly request: ReadRequest;
+  private credit: number;
+  private renewed: Promise<void> | undefined;
+  private renew: () => void = () => undefined;
+
+  constructor(options: SubscriptionOptions, request: ReadRequest) {
+    this.options = options;
+    this.request = { ...request, tail: true, nonDurable: true };
+    this.credit = options.credit;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { id, service, caller, socket } = this.options;
+    signal.addEventListener('abort', () => this.renew(), { once: true });
+    const sink: ReadSink = {
+      send: (part) => {
+        if (part.kind === 'started') return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
+        if (part.kind === 'caught-up') return socket.send({ op: 'caught-up', id });
+        if (part.kind === 'non-durable')
+          return socket.send({
+            op: 'non-durable',
+            id,
+            events: part.events.map(nonDurableToJson),
+            dropped: part.dropped,
+          });
+        return part.kind === 'events' ? this.send(part.events, signal) : undefined;
+      },
+      whenOpen: () => this.whenRenewed(signal) ?? socket.whenOpen(),
+    };
+    await service.events.readInto(caller, this.request, sink, signal);
+  }
+
+  answer({ count, acknowledged, refused, extended }: Answers): void {
+    if (count === 0 || acknowledged.length + refused.length + extended.length > 0)
+      throw invalidArgument('count: say of how many events; only a group has them answered one by one');
+    this.credit += count;
+    this.renew();
+  }
+
+  private whenRenewed({ aborted }: AbortSignal): Promise<void> | undefined {
+    if (this.credit > 0 || aborted) return undefined;
+    this.renewed ??= new Promise((resolve) => {
+      this.renew = () => {
+        this.renewed = undefined;
+        resolve();
+      };
+    });
+    return this.renewed;
+  }
+
+  private send(events: readonly Event[], signal: AbortSignal): Promise<void> | undefined {
+    if (events.length > this.credit) return this.sendAsWelcome(events, signal);
+    this.credit -= events.length;
+    return this.options.socket.send({ op: 'events', id: this.options.id, events: events.map(eventToJson) });
+  }
+
+  private async sendAsWelcome(events: readonly Event[], signal: AbortSignal): Promise<void> {
+    for (let from = 0; from < events.length; ) {
+      await this.whenRenewed(signal);
+      if (signal.aborted) throw new FlotillaError('CANCELLED', 'the caller wants no more');
+      const some = events.slice(from, from + this.credit);
+      from += some.length;
+      await this.send(some, signal);
+    }
+  }
+}
+
+/** A member of a group. */
+export class GroupSubscription implements Subscription {
+  private readonly options: SubscriptionOptions;
+  private readonly member: { readonly stream: string; readonly group: string; readonly address: string };
+  private say: (request: MemberRequest) => unknown = () => undefined;
+
+  constructor(options: SubscriptionOptions, member: GroupSubscription['member']) {
+    this.options = options;
+    this.member = member;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { service, caller, credit } = this.options;
+    const { stream, group, address } = this.member;
+    await service.groups.consume(caller, {
+      address,
+      receive: async (onRequest) => {
+        this.say = onRequest;
+        await onRequest({ join: { stream, group }, credit });
+        await new Promise((resolve) => {
+          if (signal.aborted) resolve(undefined);
+          else signal.addEventListener('abort', resolve, { once: true });
+        });
+      },
+      answer: (answer) => this.hear(answer),
+    });
+  }
+
+  answer({ count, ref: requestId, acknowledged, refused, extended }: Answers): unknown {
+    const credit = acknowledged.length + refused.length;
+    if (count > 0 || credit + extended.length === 0)
+      throw invalidArgument('acknowledge: say what became of which events: acknowledge, retry, park or extend');
+    return this.say({ settlement: { requestId, acknowledged, refused, extended, batch: undefined }, credit });
+  }
+
+  private hear(answer: MemberAnswer): Promise<void> | undefined {
+    const { id, socket } = this.options;
+    switch (answer.kind) {
+      case 'joined':
+        return socket.send({ op: 'subscribed', id });
+      case 'deliveries':
+        return socket.send({ op: 'deliveries', id, deliveries: answer.deliveries.map(deliveryToJson) });
+      case 'settled':
+        return answer.outcome instanceof FlotillaError
+          ? socket.fail(answer.outcome, { id, ref: answer.requestId })
+          : socket.send({ op: 'acked', id, ref: answer.requestId });
+    }
+  }
+}

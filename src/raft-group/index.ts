@@ -1,0 +1,12 @@
+export type { StateMachine } from '../machine/index.js';
+export { Group } from './group.js';
+export type { ActiveVersion, OwnOptions } from './group-parts.js';
+export { GroupHost, type GroupHostOptions, type HostedGroup } from './host/group-host.js';
+export { CacheBudget } from './log/record-cache.js';
+export * from './ports.js';
+export { Arrivals } from './requests/arrivals.js';
+export { Semaphore } from './semaphore.js';
+export { type Deadline, Deadlines } from './time/deadlines.js';
+export { type ClockVerdict, GroupTime, trustMs } from './time/group-time.js';
+export * from './time/peer-clocks.js';
+export { systemClock } from './time/system-clock.js';

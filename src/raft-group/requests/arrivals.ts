@@ -1,0 +1,63 @@
+import { FlotillaError, type LogIndex } from '../../base/index.js';
+import type { Command, StateMachine } from '../../machine/index.js';
+import type { Group } from '../group.js';
+import type { Clock } from '../ports.js';
+import type { Deadline, Deadlines } from '../time/deadlines.js';
+import { IndexWaiters } from './waiters.js';
+
+export interface ArrivalsOptions {
+  /** It has not begun. */
+  readonly group: Pick<Group<Command, StateMachine>, 'commitIndex' | 'isInTouch' | 'listen'>;
+  readonly clock: Clock;
+  readonly deadlines: Deadlines;
+  readonly electionTimeoutMs: number;
+}
+
+/**
+ * Tails wait here for what is committed next. Once this node has been out of touch with a leader for longer than an
+ * election takes, they are told so: the others may go on without it, and only the reader can go there.
+ */
+export class Arrivals {
+  private readonly options: ArrivalsOptions;
+  private readonly waiters: IndexWaiters;
+  private readonly deadline: Deadline;
+  private leadership: 'known' | 'missed' | 'gone' = 'known';
+
+  constructor(options: ArrivalsOptions) {
+    this.options = options;
+    this.waiters = new IndexWaiters(options.group.commitIndex);
+    this.deadline = options.deadlines.add(() => {
+      this.leadership = 'gone';
+      this.waiters.rejectAll(leaderless());
+    });
+    options.group.listen({ turned: () => this.notice(), stopped: () => this.stop() });
+  }
+
+  /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
+  async reached(index: LogIndex, signal: AbortSignal): Promise<void> {
+    if (this.leadership === 'gone' && index > this.waiters.index) throw leaderless();
+    await this.waiters.reached(index, signal);
+  }
+
+  /** Something may have changed. Called often. */
+  private notice(): void {
+    const { group, clock, electionTimeoutMs } = this.options;
+    this.waiters.advance(group.commitIndex);
+    const isKnown = group.isInTouch;
+    if (isKnown === (this.leadership === 'known')) return;
+    this.leadership = isKnown ? 'known' : 'missed';
+    this.deadline.set(isKnown ? Number.POSITIVE_INFINITY : clock.nowMs() + electionTimeoutMs / 4);
+  }
+
+  private stop(): void {
+    this.deadline.cancel();
+    this.waiters.stop();
+  }
+}
+
+function leaderless(): FlotillaError {
+  return new FlotillaError(
+    'NO_LEADER',
+    'this node is not in touch with a leader, so it may miss what is new: go on at another one',
+  );
+}

@@ -1,0 +1,113 @@
+import { type Counter, counter, type ErrorCode, FlotillaError, type LogIndex, type Term } from '../../base/index.js';
+import type { Command, Proposed } from '../../machine/index.js';
+
+/** A command on its way into the log, and its proposer, which waits for the outcome. */
+export interface Proposal<C extends Command> {
+  readonly command: C;
+  /** A majority has followed this leader since the command arrived. */
+  readonly isConfirmed: boolean;
+  /** Monotonic. */
+  readonly arrivedMs: number;
+  readonly resolve: (proposed: Proposed) => void;
+  readonly reject: (error: FlotillaError) => void;
+}
+
+const UNKNOWN = [
+  'OUTCOME_UNKNOWN',
+  'leadership was lost after the proposal: what was proposed may have been appended, or may still be',
+] as const;
+
+/** Another leader's entry is committed in its place, so this one never will be. */
+const REPLACED = [
+  'NOT_LEADER',
+  'leadership was lost and another entry took the place of the proposal: it was not appended; send it again',
+] as const;
+
+export function notLeader(): FlotillaError {
+  return new FlotillaError(
+    'NOT_LEADER',
+    'this node does not lead, or is handing leadership over; nothing was proposed: try again, or ask the leader',
+  );
+}
+
+export function noLeader(): FlotillaError {
+  return new FlotillaError('NO_LEADER', 'no leader is known; nothing was proposed: try again');
+}
+
+export function nothingProposed(): FlotillaError {
+  return new FlotillaError('SHUTTING_DOWN', 'the node is stopping; nothing was proposed');
+}
+
+interface PendingEntry<C extends Command> {
+  readonly index: LogIndex;
+  readonly term: Term;
+  readonly firstCounter: Counter;
+  readonly proposals: readonly Proposal<C>[];
+}
+
+/**
+ * Entries that this node proposed and whose fate is open. What was proposed is
+ * settled by what is committed at its index and by nothing else: neither a
+ * truncation here nor a lost leadership proves that it will never commit.
+ */
+export class PendingProposals<C extends Command> {
+  /**
+   * In the order of their proposal. After a lost leadership its successor's indexes may lie below those of the entries
+   * before them.
+   */
+  private entries: PendingEntry<C>[] = [];
+
+  get isEmpty(): boolean {
+    return this.entries.length === 0;
+  }
+
+  add(entry: PendingEntry<C>): void {
+    this.entries.push(entry);
+  }
+
+  /**
+   * Everything up to `commitIndex` is committed; `termAt` tells which entry won each place. False where it was not
+   * always the one proposed.
+   */
+  settle(
+    commitIndex: LogIndex,
+    termAt: (index: LogIndex) => Term | undefined,
+    onCommitted: (proposal: Proposal<C>) => void,
+  ): boolean {
+    const decided = this.entries.filter(({ index }) => index <= commitIndex);
+    if (decided.length === 0) return true;
+    this.entries = this.entries.filter(({ index }) => index > commitIndex);
+    let areAllCommitted = true;
+    for (const entry of decided) {
+      const term = termAt(entry.index);
+      if (term === entry.term) commit(entry, onCommitted);
+      // A snapshot took its place, which does not tell.
+      else if (term === undefined) reject(entry, ...UNKNOWN);
+      else reject(entry, ...REPLACED);
+      areAllCommitted &&= term === entry.term;
+    }
+    return areAllCommitted;
+  }
+
+  /** Gives up waiting for what was proposed before `term`; returns how many commands that were. */
+  giveUpBefore(term: number): number {
+    const old = this.entries.filter((entry) => entry.term < term);
+    this.entries = this.entries.filter((entry) => entry.term >= term);
+    for (const entry of old) reject(entry, ...UNKNOWN);
+    return old.reduce((sum, { proposals }) => sum + proposals.length, 0);
+  }
+}
+
+function commit<C extends Command>(entry: PendingEntry<C>, onCommitted: (proposal: Proposal<C>) => void): void {
+  let firstCounter: number = entry.firstCounter;
+  for (const proposal of entry.proposals) {
+    const { actor, eventCount } = proposal.command;
+    proposal.resolve({ firstCounter: counter(firstCounter), actor, index: entry.index, term: entry.term });
+    firstCounter += eventCount;
+    onCommitted(proposal);
+  }
+}
+
+function reject<C extends Command>({ proposals }: PendingEntry<C>, code: ErrorCode, message: string): void {
+  for (const proposal of proposals) proposal.reject(new FlotillaError(code, message));
+}

@@ -1,0 +1,290 @@
+import { randomBytes } from 'node:crypto';
+import {
+  ACTIONS_AND_ROLES,
+  actionsIn,
+  type Caller,
+  checkRange,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  messageOf,
+  type Permission,
+  parseRateLimits,
+  type RateLimit,
+  unrestricted,
+} from '../../base/index.js';
+import type { Cluster } from '../../cluster/index.js';
+import { checkAccountName, checkStreamName, compileGlob } from '../../event/index.js';
+import {
+  type Accounts,
+  type ApiKey,
+  accountNamed,
+  type NewPassword,
+  type NewSecret,
+  type User,
+} from '../../machine/cluster/index.js';
+import type { Passwords } from '../../security/index.js';
+import type { ClusterView } from '../cluster/cluster.js';
+import { requireCluster } from '../cluster/members.js';
+import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
+import { hashOf } from './authenticate.js';
+import { authorize, requireCaller } from './authorize.js';
+import type { LogIn } from './log-in.js';
+
+/** Tells what it is to whoever finds it, also to programs that look for secrets in the wrong places. */
+const SECRET_PREFIX = 'flotilla-api-key-';
+const SECRET_BYTES = 32;
+
+/** The fields are those of the call: proto/flotilla/v1/access_service.proto. */
+export interface NewApiKey {
+  readonly name: string;
+  readonly permissions: readonly UncheckedPermission[];
+  /** Such as `append=100/s`; none: those of the nodes hold. */
+  readonly rateLimits: readonly string[];
+}
+
+export interface NewUser extends NewApiKey {
+  readonly password: string;
+}
+
+/** As it came in. */
+export interface UncheckedPermission extends Omit<Permission, 'actions'> {
+  readonly actions: readonly string[];
+}
+
+export interface CreatedApiKey {
+  readonly apiKey: ApiKey;
+  /** It is known to nobody but its holder from here on. */
+  readonly secret: string;
+}
+
+/** A call about the cluster names no stream. */
+interface OfNoStream {
+  readonly stream?: never;
+}
+
+interface Named extends OfNoStream {
+  readonly name: string;
+}
+
+/** A user gives itself another password. */
+export interface ChangedPassword {
+  /** Absent or empty: it is the caller. */
+  readonly user?: string | undefined;
+  /** The present one. */
+  readonly password: string;
+  readonly newPassword: string;
+}
+
+export interface AccessOptions {
+  readonly view: () => ClusterView;
+  readonly leader: LeaderCalls;
+  readonly passwords: Passwords;
+  readonly logIn: LogIn;
+}
+
+/** Who may call, and what they may do. */
+export class AccessUseCases {
+  private readonly view: () => ClusterView;
+  private readonly passwords: Passwords;
+  private readonly logIn: LogIn;
+  private readonly createKeyAtLeader: LeaderCall<OfNoStream & Omit<ApiKey, 'createdMs'>, ApiKey>;
+  private readonly rotateKeyAtLeader: LeaderCall<OfNoStream & NewSecret, void>;
+  private readonly revokeKeyAtLeader: LeaderCall<Named, void>;
+  private readonly createUserAtLeader: LeaderCall<OfNoStream & Omit<User, 'createdMs'>, User>;
+  private readonly setPasswordAtLeader: LeaderCall<OfNoStream & NewPassword, void>;
+  private readonly deleteUserAtLeader: LeaderCall<Named, void>;
+
+  constructor({ view, leader, passwords, logIn }: AccessOptions) {
+    this.view = view;
+    this.passwords = passwords;
+    this.logIn = logIn;
+    const atLeader = <Request extends OfNoStream, Answer>(
+      name: string,
+      run: (cluster: Cluster, request: Request) => Promise<Answer>,
+    ): LeaderCall<Request, Answer> =>
+      leader.defineOn(async () => requireCluster(view()), {
+        name: `access.${name}`,
+        action: 'admin',
+        run: async (cluster, request: Request) => {
+          // The leader may be new, and not know all accounts yet.
+          await cluster.group.confirmReadIndex();
+          return await run(cluster, request);
+        },
+      });
+    this.createKeyAtLeader = atLeader('createApiKey', async (cluster, { name, hash, permissions, rateLimits = [] }) => {
+      const apiKey = { name, hash, permissions, rateLimits, createdMs: Date.now() };
+      await cluster.createApiKey(apiKey);
+      return apiKey;
+    });
+    this.rotateKeyAtLeader = atLeader('rotateApiKey', (cluster, secret) => cluster.rotateApiKey(secret));
+    this.revokeKeyAtLeader = atLeader('revokeApiKey', (cluster, { name }) => cluster.revokeApiKey(name));
+    this.createUserAtLeader = atLeader('createUser', async (cluster, request) => {
+      const { name, passwordHash, permissions, rateLimits = [] } = request;
+      const user = { name, passwordHash, permissions, rateLimits, createdMs: Date.now() };
+      await cluster.createUser(user);
+      return user;
+    });
+    this.setPasswordAtLeader = atLeader('setPassword', (cluster, { name, passwordHash, replaces }) =>
+      cluster.setPassword({ name, passwordHash, replaces }),
+    );
+    this.deleteUserAtLeader = atLeader('deleteUser', (cluster, { name }) => cluster.deleteUser(name));
+  }
+
+  /** Makes an API key; rejects with ALREADY_EXISTS and LIMIT_REACHED. */
+  async createApiKey(caller: Caller, { name, ...may }: NewApiKey): Promise<CreatedApiKey> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    const permissions = checkPermissions(may.permissions);
+    const rateLimits = checkRateLimits(may.rateLimits);
+    const secret = newSecret();
+    const key = { name, hash: hashOf(secret), permissions, rateLimits };
+    return { apiKey: await this.createKeyAtLeader(caller, key), secret };
+  }
+
+  /** In the order in which they were made. */
+  async apiKeys(caller: Caller): Promise<readonly ApiKey[]> {
+    authorize(caller, 'admin');
+    return (await confirmedAccounts(this.view())).apiKeys;
+  }
+
+  /** Rejects with NOT_FOUND. */
+  async apiKey(caller: Caller, name: string): Promise<ApiKey> {
+    return requireNamed(await this.apiKeys(caller), name, 'API key');
+  }
+
+  /**
+   * Gives an API key another secret, and resolves with it. Earlier secrets and their tokens are good for `overlapMs`
+   * more at most. Rejects with NOT_FOUND.
+   */
+  async rotateApiKey(caller: Caller, { name, overlapMs }: Named & { readonly overlapMs: number }): Promise<string> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    checkRange('overlap_ms', overlapMs, 0, LIMITS.secretOverlapMsMax);
+    const secret = newSecret();
+    const previousUntilMs = overlapMs === 0 ? 0 : Date.now() + overlapMs;
+    await this.rotateKeyAtLeader(caller, { name, hash: hashOf(secret), previousUntilMs });
+    return secret;
+  }
+
+  /**
+   * Every node refuses the key and its tokens within a second, and ends the calls with them that last. Rejects with
+   * NOT_FOUND.
+   */
+  async revokeApiKey(caller: Caller, name: string): Promise<void> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    await this.revokeKeyAtLeader(caller, { name });
+  }
+
+  /** Makes a user; rejects with ALREADY_EXISTS and LIMIT_REACHED. */
+  async createUser(caller: Caller, { name, password, ...may }: NewUser): Promise<User> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    const permissions = checkPermissions(may.permissions);
+    const rateLimits = checkRateLimits(may.rateLimits);
+    const passwordHash = await this.hashed(password);
+    return await this.createUserAtLeader(caller, { name, passwordHash, permissions, rateLimits });
+  }
+
+  /** In the order in which they were made. */
+  async users(caller: Caller): Promise<readonly User[]> {
+    authorize(caller, 'admin');
+    return (await confirmedAccounts(this.view())).users;
+  }
+
+  /** Rejects with NOT_FOUND. */
+  async user(caller: Caller, name: string): Promise<User> {
+    return requireNamed(await this.users(caller), name, 'user');
+  }
+
+  /** Tokens that were made for the user before are refused from then on. Rejects with NOT_FOUND. */
+  async setPassword(caller: Caller, { name, password }: Pick<NewUser, 'name' | 'password'>): Promise<void> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    await this.setPasswordAtLeader(caller, { name, passwordHash: await this.hashed(password) });
+  }
+
+  /**
+   * The same for a user that shows its present password: no permission is needed. Rejects as {@link LogIn.check} does.
+   */
+  async changePassword(
+    caller: Caller,
+    { user = '', password, newPassword }: ChangedPassword,
+    address: string,
+  ): Promise<void> {
+    if (user === '') requireCaller(caller);
+    const name = user || (caller.account?.kind === 'user' ? caller.account.name : '');
+    if (name === '') throw invalidArgument('user: the caller is none; say whose password it is');
+    const { passwordHash: replaces } = await this.logIn.check(name, password, address);
+    const passwordHash = await this.hashed(newPassword, 'new_password');
+    // An administrator may have set another one since, which this node need not know of yet.
+    await this.setPasswordAtLeader(unrestricted(`user ${name}`), { name, passwordHash, replaces });
+  }
+
+  /** As {@link revokeApiKey}. */
+  async deleteUser(caller: Caller, name: string): Promise<void> {
+    authorize(caller, 'admin');
+    checkAccountName(name, 'name');
+    await this.deleteUserAtLeader(caller, { name });
+  }
+
+  private async hashed(password: string, field = 'password'): Promise<string> {
+    const { passwordLengthMin: min, passwordLength: max } = LIMITS;
+    if (password.length < min || password.length > max)
+      throw invalidArgument(`${field}: it has ${password.length} characters; take ${min} to ${max}`);
+    return await this.passwords.hash(password);
+  }
+}
+
+/** The accounts as a majority has them now. Rejects with NO_LEADER. */
+export async function confirmedAccounts(view: ClusterView): Promise<Accounts> {
+  const cluster = requireCluster(view);
+  await cluster.group.confirmReadIndex();
+  return cluster.state;
+}
+
+function newSecret(): string {
+  return SECRET_PREFIX + randomBytes(SECRET_BYTES).toString('base64url');
+}
+
+function requireNamed<Account extends ApiKey | User>(all: readonly Account[], name: string, what: string): Account {
+  checkAccountName(name, 'name');
+  const account = accountNamed(all, name);
+  if (account !== undefined) return account;
+  throw new FlotillaError('NOT_FOUND', `there is no ${what} "${name}"`);
+}
+
+function checkRateLimits(texts: readonly string[]): RateLimit[] {
+  let limits: RateLimit[];
+  try {
+    limits = parseRateLimits(texts);
+  } catch (error) {
+    throw invalidArgument(`rate_limits: ${messageOf(error)}`);
+  }
+  if (limits.some(({ isGlobal }) => isGlobal))
+    throw invalidArgument('rate_limits: what is for all callers together is an option of the nodes');
+  if (limits.length > LIMITS.rateLimits)
+    throw invalidArgument(`rate_limits: there are ${limits.length}; give up to ${LIMITS.rateLimits}`);
+  return limits;
+}
+
+/** Throws INVALID_ARGUMENT, which names the field. */
+export function checkPermissions(permissions: readonly UncheckedPermission[]): Permission[] {
+  const { length } = permissions;
+  if (length < 1 || length > LIMITS.permissions)
+    throw invalidArgument(`permissions: there are ${length}; give 1 to ${LIMITS.permissions}`);
+  return permissions.map(({ actions, streams, namespaces }, at) => {
+    const field = `permissions[${at}]`;
+    const unknown = actions.find((action) => !ACTIONS_AND_ROLES.some((each) => each === action));
+    if (unknown !== undefined)
+      throw invalidArgument(`${field}.actions: ${JSON.stringify(unknown)} is none of ${ACTIONS_AND_ROLES.join(', ')}`);
+    if (actions.length === 0)
+      throw invalidArgument(`${field}.actions: name at least one of ${ACTIONS_AND_ROLES.join(', ')}`);
+    if (streams.length > LIMITS.permissionTerms || namespaces.length > LIMITS.permissionTerms)
+      throw invalidArgument(`${field}: it names more than ${LIMITS.permissionTerms} streams or namespaces`);
+    for (const [position, name] of streams.entries()) checkStreamName(name, `${field}.streams[${position}]`);
+    for (const [position, glob] of namespaces.entries()) compileGlob(glob, `${field}.namespaces[${position}]`);
+    return { actions: actionsIn(actions), streams, namespaces };
+  });
+}

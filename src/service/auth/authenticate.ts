@@ -1,0 +1,106 @@
+import { createHash } from 'node:crypto';
+import { ACTIONS, type Account, type Caller, FlotillaError, type Permission, unrestricted } from '../../base/index.js';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
+import type { TokenKeys } from '../../security/index.js';
+
+/** What a caller shows of itself, by whichever door. */
+export interface Credentials {
+  /** The header of that name. */
+  readonly authorization: string | undefined;
+  /** Its certificate is of the cluster's authority: it is a node, or has the cluster's key. */
+  readonly hasClusterKey: boolean;
+}
+
+/** What a token says: RFC 7519 has `sub` and `exp`, the rest is ours. */
+export interface TokenClaims {
+  /** The account for which it was made: its kind, a colon and its name. */
+  readonly sub: string;
+  /** Its fingerprint. */
+  readonly fpr: string;
+  /** What it allows; absent: all that the account may do. */
+  readonly may?: readonly Permission[];
+}
+
+/** API keys by the hashes of their secrets; a change of the keys makes another list, and so another index. */
+const INDEXES = new WeakMap<readonly ApiKey[], ReadonlyMap<string, ApiKey>>();
+
+/** What a token consists of: RFC 7519, section 3. */
+const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/;
+
+/**
+ * Says who calls a node of a cluster that has a key. Throws UNAUTHENTICATED. It does not wait: a revocation could pass
+ * a call that is not known yet.
+ */
+export function authenticate(
+  { authorization, hasClusterKey }: Credentials,
+  accounts: Accounts,
+  tokens: TokenKeys,
+): Caller {
+  if (authorization === undefined) {
+    if (hasClusterKey) return unrestricted('the holder of the cluster key');
+    throw refused('this cluster lets in who has an API key or a token: send it as "authorization: Bearer API-KEY"');
+  }
+  const secret = /^Bearer +(\S+)$/i.exec(authorization)?.[1];
+  if (secret === undefined) throw refused('authorization: write "Bearer" and an API key or a token');
+  if (TOKEN.test(secret)) return holderOf(secret, accounts, tokens);
+  const hash = hashOf(secret);
+  const apiKey = indexOf(accounts.apiKeys).get(hash);
+  const holder = apiKey && holderOfKey(apiKey, hashOf(hash));
+  if (holder === undefined) throw refused('authorization: there is no such API key, or it was revoked or rotated');
+  return holder;
+}
+
+/** A secret of 256 random bits needs neither salt nor a slow function. */
+export function hashOf(secret: string): string {
+  return createHash('sha256').update(secret).digest('hex');
+}
+
+/** Somebody that has shown the password of a user. */
+export function loggedIn({ name, permissions, rateLimits = [], passwordHash }: User): Caller {
+  const account = { kind: 'user', name, fingerprint: hashOf(passwordHash) } as const;
+  return { principal: `user ${name}`, permissions, rateLimits, account };
+}
+
+/** Undefined unless the key has a secret with this fingerprint that is still good. */
+function holderOfKey(apiKey: ApiKey, fingerprint: string): Caller | undefined {
+  const { name, permissions, rateLimits = [], hash, previous } = apiKey;
+  const account = { kind: 'key', name, fingerprint } as const;
+  const holder = { principal: `API key ${name}`, permissions, rateLimits, account };
+  if (fingerprint === hashOf(hash)) return holder;
+  const earlier = previous?.find((each) => fingerprint === hashOf(each.hash) && Date.now() < each.untilMs);
+  return earlier && { ...holder, expiresMs: earlier.untilMs };
+}
+
+function holderOf(token: string, { apiKeys, users }: Accounts, tokens: TokenKeys): Caller {
+  const { sub, fpr, may, exp } = tokens.verify<TokenClaims>(token);
+  const [kind, name = ''] = sub.split(':');
+  const apiKey = kind === 'key' ? accountNamed(apiKeys, name) : undefined;
+  const user = kind === 'user' ? accountNamed(users, name) : undefined;
+  const holder = (apiKey && holderOfKey(apiKey, fpr)) ?? (user && loggedIn(user));
+  if (holder?.account?.fingerprint !== fpr)
+    throw refused('authorization: the API key or the password for which the token was made is not valid any more');
+  const expiresMs = Math.min(exp * 1000, holder.expiresMs ?? Number.POSITIVE_INFINITY);
+  return { ...holder, permissions: may?.map(known) ?? holder.permissions, expiresMs };
+}
+
+/** A newer node may know of further actions. */
+export function known({ actions, ...of }: Permission): Permission {
+  return { ...of, actions: ACTIONS.filter((action) => actions.includes(action)) };
+}
+
+export function subjectOf({ kind, name }: Account): string {
+  return `${kind}:${name}`;
+}
+
+function indexOf(apiKeys: readonly ApiKey[]): ReadonlyMap<string, ApiKey> {
+  const known = INDEXES.get(apiKeys);
+  if (known !== undefined) return known;
+  const index = new Map(apiKeys.map((apiKey) => [apiKey.hash, apiKey]));
+  for (const apiKey of apiKeys) for (const { hash } of apiKey.previous ?? []) index.set(hash, apiKey);
+  INDEXES.set(apiKeys, index);
+  return index;
+}
+
+function refused(why: string): FlotillaError {
+  return new FlotillaError('UNAUTHENTICATED', why);
+}

@@ -1,0 +1,89 @@
+import {
+  type Action,
+  type Allotment,
+  type Caller,
+  type CallMeter,
+  FlotillaError,
+  formatRateLimit,
+  type RateLimit,
+  RateMeter,
+} from '../../base/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import type { BatchContent } from '../produce/intake.js';
+
+export interface RateLimitsOptions {
+  /** For every caller of this node, and for all of them together. */
+  readonly limits: readonly RateLimit[];
+  readonly metrics: Pick<Metrics, 'rateLimited'>;
+}
+
+/** How much callers have done of late at this node, which counts for itself. */
+export class RateLimits {
+  private readonly options: RateLimitsOptions;
+  private readonly used = new RateMeter();
+
+  constructor(options: RateLimitsOptions) {
+    this.options = options;
+  }
+
+  /** The caller for one call, which counts. */
+  readonly metered = (caller: Caller): Caller => {
+    const { rateLimits = [] } = caller;
+    const isLimited = this.options.limits.length + rateLimits.length > 0;
+    return isLimited ? { ...caller, meter: this.meterOf(caller) } : caller;
+  };
+
+  private meterOf(caller: Caller): CallMeter {
+    const counted = new Set<Action>();
+    return {
+      call: (action) => {
+        if (counted.has(action)) return;
+        this.count(caller, action, 1);
+        counted.add(action);
+      },
+      events: (count) => this.count(caller, 'append', count),
+      again: () => this.meterOf(caller),
+    };
+  }
+
+  private count(caller: Caller, action: Action, cost: number): void {
+    const refusal = this.used.take(this.allotmentsOf(caller, action), cost, performance.now());
+    if (refusal === undefined) return;
+    const { by, waitMs: retryAfterMs } = refusal;
+    this.options.metrics.rateLimited.inc({ action });
+    throw new FlotillaError(
+      'TOO_MANY_REQUESTS',
+      `${by.name} may do no more than ${formatRateLimit(by.limit)} at this node; nothing was done: ` +
+        `try again in ${(retryAfterMs / 1000).toFixed(1)} s`,
+      { retryAfterMs },
+    );
+  }
+
+  /** Limits of its account take the place of those for every caller. */
+  private allotmentsOf({ principal, rateLimits = [] }: Caller, action: Action): Allotment[] {
+    const isOf = (limit: RateLimit): boolean => limit.action === action;
+    const ofNode = this.options.limits.filter(isOf);
+    const own = rateLimits.filter(isOf);
+    const each = own.length > 0 ? own : ofNode.filter(({ isGlobal }) => !isGlobal);
+    return [
+      ...each.map((limit) => ({ name: principal, limit })),
+      ...ofNode.filter(({ isGlobal }) => isGlobal).map((limit) => ({ name: 'all callers together', limit })),
+    ];
+  }
+}
+
+/** Has the events of a batch count, once for each time that it comes in. Throws TOO_MANY_REQUESTS. */
+export function countEvents({ meter }: Caller, content: BatchContent): void {
+  if (meter !== undefined) meter.events(eventsIn(content));
+}
+
+function eventsIn(content: BatchContent): number {
+  switch (content.kind) {
+    case 'events':
+      return content.events.length;
+    case 'packed':
+      return content.packed.count;
+    case 'checked':
+      return content.body.count;
+  }
+}

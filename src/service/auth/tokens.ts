@@ -1,0 +1,76 @@
+import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
+import type { TokenKeys } from '../../security/index.js';
+import { checkPermissions, type UncheckedPermission } from './access.js';
+import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
+import { requireCaller, requireCovered } from './authorize.js';
+import type { LogIn } from './log-in.js';
+
+/** The fields are those of the call: proto/flotilla/v1/access_service.proto. */
+export interface NewToken {
+  /** Who logs in; absent or empty: the token is for the caller itself. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** Absent or none: all that its holder may do. */
+  readonly permissions?: readonly UncheckedPermission[] | undefined;
+  /** Absent or 0: as long as may be. */
+  readonly lifetimeMs?: number | undefined;
+}
+
+export interface CreatedToken {
+  readonly token: string;
+  /** UTC milliseconds. */
+  readonly expiresMs: number;
+}
+
+export interface TokenOptions {
+  /** Undefined where the cluster has no key. */
+  readonly keys: TokenKeys | undefined;
+  /** How long a token may be good. */
+  readonly maxAgeMs: number;
+  readonly logIn: LogIn;
+}
+
+/** Logging in, and tokens: what can be handed on, expires by itself, and allows no more than what it was made for. */
+export class TokenUseCases {
+  private readonly options: TokenOptions;
+
+  constructor(options: TokenOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Makes a token for a user that shows its password, or for the API key, user or token that calls. Rejects with
+   * PERMISSION_DENIED where it would allow more than its holder may do, and as {@link LogIn.check} does.
+   */
+  async createToken(caller: Caller, request: NewToken, address: string): Promise<CreatedToken> {
+    const { user = '', password = '', permissions = [], lifetimeMs } = request;
+    if (user === '') requireCaller(caller);
+    const { keys } = this.options;
+    if (keys === undefined) throw invalidArgument('a cluster without a key takes no tokens: everybody may call it');
+    const endMs = Date.now() + this.lifetimeOf(lifetimeMs);
+    const allowed = permissions.length === 0 ? undefined : checkPermissions(permissions);
+    const holder = user === '' ? caller : loggedIn(await this.options.logIn.check(user, password, address));
+    if (holder.account === undefined)
+      throw invalidArgument('a token is made for a user or an API key: say who logs in, or call with a key');
+    for (const [at, permission] of (allowed ?? []).entries()) requireCovered(holder, permission, `permissions[${at}]`);
+    const expiresMs = Math.min(endMs, holder.expiresMs ?? endMs);
+    // What is made of a token allows no more than that one does.
+    const may = allowed ?? (holder.expiresMs === undefined ? undefined : holder.permissions);
+    const claims: TokenClaims = {
+      sub: subjectOf(holder.account),
+      fpr: holder.account.fingerprint,
+      ...(may && { may }),
+    };
+    const token = keys.sign({ ...claims }, expiresMs);
+    if (token.length <= LIMITS.tokenLength) return { token, expiresMs };
+    throw invalidArgument(
+      `permissions: the token would have ${token.length} characters, and headers take ${LIMITS.tokenLength}`,
+    );
+  }
+
+  private lifetimeOf(askedMs = 0): number {
+    const { maxAgeMs } = this.options;
+    if (askedMs <= maxAgeMs && askedMs >= 0) return askedMs || maxAgeMs;
+    throw invalidArgument(`lifetime_ms: ${askedMs} is not from 0 to ${maxAgeMs}, which --max-token-age allows`);
+  }
+}

@@ -1,0 +1,123 @@
+import { type Caller, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import type { GroupRestoring } from '../../raft-group/index.js';
+import type { proto } from '../../wire/index.js';
+import { authorize } from '../auth/authorize.js';
+import type { ClusterView } from '../cluster/cluster.js';
+import type { Catalogue } from '../streams/catalogue.js';
+import type { Streams } from '../streams/streams.js';
+import { RestoredLog } from './restored-log.js';
+
+/** A copy of a log, as `BackupUseCases.readLog` gives it out: `start`, pieces of the checkpoint, records, `end`. */
+export type CopyPart =
+  | ({ readonly kind: 'start' } & proto.RestoreStart)
+  | { readonly kind: 'checkpoint'; readonly piece: Uint8Array }
+  | { readonly kind: 'records'; readonly records: readonly Uint8Array[] }
+  | { readonly kind: 'end' };
+
+/** Hands on each part in turn, and waits for its promise. Rejects with CANCELLED when its sender is gone. */
+export interface CopySource {
+  receive(onPart: (part: CopyPart) => Promise<void>): Promise<void>;
+}
+
+export interface RestoreOptions {
+  readonly streams: Streams;
+  readonly catalogue: Catalogue;
+  readonly storage: GroupRestoring;
+  readonly view: () => ClusterView;
+}
+
+/** A stream that is being made of a copy. */
+interface Restoring {
+  readonly stream: string;
+  readonly entry: CatalogueEntry;
+  readonly log: RestoredLog;
+}
+
+/**
+ * Makes streams of copies. The node that is asked stores the whole log as its only member; with one record of the
+ * cluster the stream is there, and gets its other replicas as one does that moves: docs/adr/0018.
+ */
+export class RestoreUseCases {
+  private readonly options: RestoreOptions;
+
+  constructor(options: RestoreOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Resolves when most of the stream's replicas have all of it. Where it rejects, there is no such stream; with
+   * OUTCOME_UNKNOWN it may be there.
+   */
+  async restoreLog(caller: Caller, source: CopySource, signal: AbortSignal): Promise<CatalogueEntry> {
+    authorize(caller, 'admin');
+    let restoring: Restoring | undefined;
+    let whole: Restoring | undefined;
+    const take = async (part: CopyPart): Promise<void> => {
+      if (whole !== undefined) throw invalidArgument('end: something came behind it');
+      if (part.kind === 'start') {
+        if (restoring !== undefined) throw invalidArgument('start: it came already');
+        restoring = await this.begin(caller, part);
+      } else if (restoring === undefined) throw invalidArgument('start: it comes first');
+      else if (part.kind === 'checkpoint') await restoring.log.addCheckpoint(part.piece);
+      else if (part.kind === 'records') await restoring.log.addRecords(part.records);
+      else whole = restoring;
+    };
+    let taking = Promise.resolve();
+    try {
+      await source.receive((part) => {
+        taking = take(part);
+        return taking;
+      });
+      if (whole === undefined) throw invalidArgument('end: it is missing');
+      await this.finish(caller, whole);
+    } catch (error) {
+      // The sender may be gone while what it sent last is still being taken in.
+      await taking.catch(() => undefined);
+      if (restoring !== undefined) await this.giveUp(caller, restoring);
+      throw error;
+    }
+    return await this.replicated(whole, signal);
+  }
+
+  private async begin(caller: Caller, { stream, replicas, checkpointBytes }: proto.RestoreStart): Promise<Restoring> {
+    const { catalogue, storage, view } = this.options;
+    const entry = await catalogue.beginRestore(caller, { stream, replicas });
+    const log = new RestoredLog({ storage, entry, self: view().self, checkpointBytes });
+    return { stream, entry, log };
+  }
+
+  private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
+    await log.finish();
+    await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
+  }
+
+  private async giveUp(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
+    // Where nobody can be told, the next restore of that name takes the place of what is left.
+    await this.options.catalogue.endRestore(caller, { stream, group, isWhole: false }).catch(() => undefined);
+    await log.abandon();
+  }
+
+  /** Resolves when a majority of the replicas that the stream is to have holds all of it. */
+  private async replicated({ stream, entry }: Restoring, signal: AbortSignal): Promise<CatalogueEntry> {
+    const { streams, catalogue } = this.options;
+    try {
+      const { group } = await streams.seek(stream);
+      const isReplicated = (): boolean => {
+        const { placement } = catalogue.entryOf(entry.group) ?? {};
+        if (placement === undefined) throw new FlotillaError('NOT_FOUND', 'it was deleted');
+        const { replicas } = placement;
+        return 2 * replicas.filter((actor) => group.membership.voters.includes(actor)).length > replicas.length;
+      };
+      while (!isReplicated()) {
+        await group.roleChanged(signal);
+        signal.throwIfAborted();
+      }
+      await group.waitCommitted(group.tail.index, signal);
+      return entry;
+    } catch (cause) {
+      const message = `stream ${JSON.stringify(stream)} is there, and it is not known whether it has all its replicas`;
+      throw new FlotillaError('OUTCOME_UNKNOWN', `${message}: ${messageOf(cause)}`, { cause });
+    }
+  }
+}

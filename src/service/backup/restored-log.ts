@@ -1,0 +1,135 @@
+import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type Seat } from '../../base/index.js';
+import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { STREAM_KIND } from '../../machine/stream/index.js';
+import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
+import {
+  decodeCheckpoint,
+  follows,
+  type LogRecord,
+  type LogTail,
+  type Membership,
+  openRecord,
+  sealRecord,
+  tailAfter,
+} from '../../wire/index.js';
+
+export interface RestoredLogOptions {
+  readonly storage: GroupRestoring;
+  /** The stream that the log is to be of. */
+  readonly entry: Pick<CatalogueEntry, 'group' | 'incarnation'>;
+  /** The node that makes it. */
+  readonly self: Seat;
+  readonly checkpointBytes: number;
+}
+
+interface OpenLog {
+  readonly group: UnfinishedGroup;
+  /** Sees to it that no record is stored which a node could not apply. */
+  readonly machine: ReturnType<typeof STREAM_KIND.initial>;
+  /** Where the log ends that came, and the one that was made of it. */
+  copied: LogTail;
+  tail: LogTail;
+}
+
+/** The log of a new stream, made on one node of a copy of another one: that node is its only member at first. */
+export class RestoredLog {
+  private readonly options: RestoredLogOptions;
+  private readonly pieces: Uint8Array[] = [];
+  private pieceBytes = 0;
+  private log: OpenLog | undefined;
+
+  constructor(options: RestoredLogOptions) {
+    const { checkpointBytes } = options;
+    if (checkpointBytes < 1 || checkpointBytes > LIMITS.snapshotBytes)
+      throw invalidArgument(`start.checkpoint_bytes: ${checkpointBytes} is not from 1 to ${LIMITS.snapshotBytes}`);
+    this.options = options;
+  }
+
+  async addCheckpoint(piece: Uint8Array): Promise<void> {
+    const { checkpointBytes } = this.options;
+    this.pieces.push(piece);
+    this.pieceBytes += piece.byteLength;
+    if (this.pieceBytes > checkpointBytes) throw invalidArgument('checkpoint: more bytes came than were announced');
+    if (this.pieceBytes === checkpointBytes) this.log = await this.begin(Buffer.concat(this.pieces.splice(0)));
+  }
+
+  /** Durable when it resolves. */
+  async addRecords(encoded: readonly Uint8Array[]): Promise<void> {
+    const log = this.openLog;
+    const records = encoded.map((bytes) => this.append(log, openRecord(bytes)));
+    const { term } = log.tail;
+    if (records.length > 0) await log.group.persist({ records, hardState: { term, vote: undefined } });
+  }
+
+  /** The log is stored whole from now on. */
+  async finish(): Promise<void> {
+    const { group } = this.openLog;
+    // What is left of it from now on is removed with its stream.
+    this.log = undefined;
+    await group.finish();
+  }
+
+  async abandon(): Promise<void> {
+    await this.log?.group.abandon();
+  }
+
+  private get openLog(): OpenLog {
+    if (this.log !== undefined) return this.log;
+    throw invalidArgument(`checkpoint: ${this.pieceBytes} of ${this.options.checkpointBytes} bytes came`);
+  }
+
+  private async begin(checkpoint: Uint8Array): Promise<OpenLog> {
+    const { storage, self, entry } = this.options;
+    const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
+    const isWhole = before.index === 0;
+    const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
+    const membership: Membership = {
+      voters: [self.actor],
+      outgoing: [],
+      learners: [],
+      members: [{ actor: self.actor, instance: self.instance }],
+    };
+    const { group, incarnation } = entry;
+    const unfinished = await storage.restoreGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
+    const log = { group: unfinished, machine, copied: before, tail: before };
+    if (isWhole) return log;
+    this.log = log;
+    const snapshot = { incarnation, before, membership, membershipIndex: logIndex(0), state };
+    await unfinished.persist({ records: [], hardState: { term: before.term, vote: undefined }, snapshot });
+    return log;
+  }
+
+  private append(log: OpenLog, copied: LogRecord): LogRecord {
+    if (!follows(log.copied, copied))
+      throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
+    const record = sealedBehind(log.tail, copied);
+    ofCopy(`record ${record.index}`, () => log.machine.apply(record));
+    log.copied = tailAfter(copied);
+    log.tail = tailAfter(record);
+    return record;
+  }
+}
+
+/**
+ * The members of the stream that was copied may be nodes of this cluster, which must not vote by that: a configuration
+ * becomes a record without an effect, and those behind it are sealed anew.
+ */
+function sealedBehind(tail: LogTail, record: LogRecord): LogRecord {
+  const isConfiguration = record.kind === 'configuration';
+  if (!isConfiguration && record.previousChecksum === tail.checksum) return record;
+  const { term, eventCount, timeMs: appendedMs } = record;
+  const kind = isConfiguration ? 'no-op' : record.kind;
+  const payload = isConfiguration ? new Uint8Array(0) : record.payload;
+  const unsealed = { kind, term, eventCount, payloadBytes: payload.byteLength, appendedMs };
+  return sealRecord(tail, unsealed, (target) => target.set(payload));
+}
+
+/** What can't be read is the copy's fault, and no failure of this node. */
+function ofCopy<Result>(what: string, read: () => Result): Result {
+  try {
+    return read();
+  } catch (cause) {
+    if (cause instanceof FlotillaError) throw cause;
+    throw new FlotillaError('DATA_LOSS', `${what} is none of a stream: ${messageOf(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,201 @@
+import { type ActorId, type Caller, type GroupId, type Member, type Seat, unrestricted } from '../../base/index.js';
+import type { Cluster } from '../../cluster/index.js';
+import type { StreamMove } from '../../machine/cluster/index.js';
+import { type Configuration, isVoter } from '../../raft/index.js';
+import type { HostedGroup, LinkState } from '../../raft-group/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import { authorize, requireAnyPermission, uncounted } from '../auth/authorize.js';
+import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import { asActor, type MembersView, removeMember, requireCluster, transferLeadership } from './members.js';
+import { Placement } from './placement.js';
+
+/** What there is to know of a node and its cluster at this moment. */
+export interface ClusterView extends MembersView {
+  readonly version: string;
+  readonly members: readonly Member[];
+  readonly links: ReadonlyMap<ActorId, LinkState>;
+  readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
+  /** Those that this node has a replica of. */
+  readonly streams: readonly Stream[];
+  /** As `Replication.catchUp`, of this node. */
+  readonly catchUp: () => Promise<void>;
+  /** As `Replication.hasLetGo`, of this node. */
+  readonly hasLetGo: (seat: Seat, group?: GroupId) => Promise<boolean>;
+  /** Lets the cluster form without founders that don't answer at these addresses. */
+  readonly formWithout: (addresses: readonly string[]) => Promise<Founding>;
+}
+
+/** A cluster that has formed. */
+export interface Founding {
+  readonly clusterId: string;
+  readonly membership: Configuration;
+}
+
+/** `unknown`: the node has not said, or is not in its cluster yet. */
+export type NodeRole = 'unknown' | 'leader' | 'follower' | 'candidate' | 'learner';
+
+/** As proto/flotilla/v1/cluster_service.proto has it. */
+export interface NodeStatus extends Omit<proto.NodeStatus, 'role'> {
+  readonly role: NodeRole;
+}
+
+export interface ClusterStatus {
+  readonly clusterId: string;
+  /** The node that answers. */
+  readonly actor: number;
+  readonly nodes: readonly NodeStatus[];
+  readonly activeVersion: number;
+}
+
+/** Asks another node for its own row of the status; undefined where it does not answer. */
+export type AskNode = (member: Member) => Promise<NodeStatus | undefined>;
+
+interface StreamVoters {
+  /** As `Catalogue.votersOf`. */
+  votersOf(caller: Caller, stream: string): Promise<number | undefined>;
+}
+
+/** The cluster: which nodes it has, and how they are. */
+export class ClusterUseCases {
+  private readonly view: () => ClusterView;
+  private readonly askNode: AskNode;
+  private readonly voters: StreamVoters;
+  private readonly placement: Placement;
+  /** Whether a node has let another one go: no group of it names that any more, or not this one. */
+  readonly hasLetGo: LeaderCall<NodeRequest & { readonly seat: Seat; readonly group?: GroupId | undefined }, boolean>;
+
+  constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls, voters: StreamVoters) {
+    this.view = view;
+    this.askNode = askNode;
+    this.voters = voters;
+    this.placement = new Placement(view, leader);
+    this.hasLetGo = leader.defineAt(() => requireCluster(view()), {
+      name: 'members.hasLetGo',
+      action: 'admin',
+      isRead: true,
+      run: ({ seat, group }) => view().hasLetGo(seat, group),
+    });
+  }
+
+  /** Where the nodes are, which is what every client needs to know. */
+  async members(caller: Caller): Promise<readonly Member[]> {
+    requireAnyPermission(caller);
+    return this.view().members;
+  }
+
+  /** This node's own row, and unless only that is wanted, what the others say of theirs. */
+  async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
+    // Other nodes ask only for that, for a call that was counted where it came in.
+    authorize(localOnly ? uncounted(caller) : caller, 'monitor');
+    const view = this.view();
+    const { clusterId, self, members, cluster } = view;
+    const own = ownStatus(view);
+    const activeVersion = cluster?.state.activeVersion ?? 0;
+    if (localOnly) return { clusterId, actor: self.actor, nodes: [own], activeVersion };
+    const others = members.filter(({ actor }) => actor !== self.actor);
+    const asked = others.map(async (member) => (await this.askNode(member)) ?? unreachable(member));
+    const nodes = [own, ...(await Promise.all(asked))];
+    const committed = Math.max(...nodes.map(({ commitIndex }) => commitIndex));
+    return {
+      clusterId,
+      actor: self.actor,
+      activeVersion,
+      nodes: nodes
+        .map((node) => ({
+          ...node,
+          // A node that has just come back may not know yet what became of it.
+          ...standingIn(cluster, node.actorId),
+          lag: node.reachable ? committed - node.commitIndex : 0,
+        }))
+        .sort((a, b) => a.actorId - b.actorId),
+    };
+  }
+
+  /** Lets a cluster that waits for founders form without those that don't answer at these addresses. */
+  async form(caller: Caller, withoutAddresses: readonly string[]): Promise<Founding> {
+    authorize(caller, 'admin');
+    return await this.view().formWithout(withoutAddresses);
+  }
+
+  /** Takes a member out; resolves with the voters that are left. */
+  async removeMember(caller: Caller, actor: number): Promise<readonly ActorId[]> {
+    authorize(caller, 'admin');
+    // A caller that may remove a member need not be allowed to manage its streams.
+    const hasMajority = async (stream: string): Promise<boolean> =>
+      (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
+    return await removeMember(this.view(), actor, hasMajority);
+  }
+
+  /** Hands leadership to an actor, 0 for anybody; resolves with the leader then, where that is known. */
+  async transferLeadership(caller: Caller, actor: number): Promise<ActorId | undefined> {
+    authorize(caller, 'admin');
+    return await transferLeadership(this.view(), actor);
+  }
+
+  /** As {@link Placement.drain}. */
+  async drain(caller: Caller, actor: number): Promise<readonly string[]> {
+    authorize(caller, 'admin');
+    return await this.placement.drain(caller, asActor(actor));
+  }
+
+  async endDrain(caller: Caller, actor: number): Promise<void> {
+    authorize(caller, 'admin');
+    await this.placement.endDrain(caller, asActor(actor));
+  }
+
+  /** As {@link Placement.balance}. */
+  async balance(
+    caller: Caller,
+    { dryRun = false }: { readonly dryRun?: boolean } = {},
+  ): Promise<readonly StreamMove[]> {
+    return await this.placement.balance(caller, { dryRun });
+  }
+}
+
+function ownStatus({ self, stream, streams, version, cluster }: ClusterView): NodeStatus {
+  const { term = 0, commitIndex = 0, tail } = stream?.group ?? {};
+  return {
+    ...unreachable(self),
+    ...standingIn(cluster, self.actor),
+    reachable: true,
+    version,
+    role: stream === undefined ? 'unknown' : isSeated(stream, self) ? roleOf(stream) : 'learner',
+    term,
+    commitIndex,
+    lastIndex: tail?.index ?? 0,
+    streams: streams.length,
+    ledStreams: streams.filter(({ group }) => group.role === 'leader').length,
+    leaderlessStreams: streams.filter(({ group }) => group.leader === undefined).length,
+    storedBytes: streams.reduce((sum, { group }) => sum + group.storedBytes, 0),
+  };
+}
+
+/** How a node takes part in a stream. */
+export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
+  switch (group.role) {
+    case 'leader':
+      return 'leader';
+    case 'candidate':
+    case 'pre-candidate':
+      return 'candidate';
+    case 'follower':
+      return isVoter(group.membership, group.self) ? 'follower' : 'learner';
+  }
+}
+
+/** False while the node catches up on a log that still names the one that had its actor id before it. */
+function isSeated({ group }: Stream, { instance }: Seat): boolean {
+  return group.membership.members.some((member) => member.instance === instance);
+}
+
+function standingIn(cluster: Cluster | undefined, actorId: number): Pick<NodeStatus, 'drained' | 'away'> {
+  const { isDrained = false, isAway = false } = cluster?.state.members.find(({ actor }) => actor === actorId) ?? {};
+  return { drained: isDrained, away: isAway };
+}
+
+function unreachable({ actor: actorId, address }: Member): NodeStatus {
+  const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
+  const unsaid = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
+  return { actorId, address, role: 'unknown', ...figures, ...unsaid };
+}

@@ -1,0 +1,130 @@
+import { type ActorId, type Caller, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import type { Cluster } from '../../cluster/index.js';
+import {
+  balanced,
+  movesBetween,
+  type StreamMove,
+  standingOf,
+  streamOf,
+  successorsOf,
+} from '../../machine/cluster/index.js';
+import type { HostedGroup } from '../../raft-group/index.js';
+import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import { findMember, type MembersView, requireCluster } from './members.js';
+
+/** What is needed to say who leads what. */
+interface PlacementView extends Pick<MembersView, 'self' | 'cluster' | 'isLinked'> {
+  /** The groups of this node, that of the cluster included. */
+  readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged'>[];
+}
+
+interface DrainRequest {
+  /** It is about none. */
+  readonly stream?: never;
+  readonly actor: ActorId;
+  readonly isDrained: boolean;
+}
+
+export interface BalanceRequest {
+  /** It is about all of them. */
+  readonly stream?: never;
+  /** Nothing is changed. */
+  readonly dryRun: boolean;
+}
+
+/** Which members have and lead the streams, as far as an operator asks for something else. */
+export class Placement {
+  /** Gives the members an even share of the streams and of leading them; resolves with what moves. */
+  readonly balance: LeaderCall<BalanceRequest, readonly StreamMove[]>;
+  private readonly setDrained: LeaderCall<DrainRequest, void>;
+  private readonly handedOver: LeaderCall<NodeRequest, readonly string[]>;
+  private readonly view: () => PlacementView;
+
+  constructor(view: () => PlacementView, leader: LeaderCalls) {
+    this.view = view;
+    const find = async (): Promise<Cluster> => requireCluster(view());
+    this.balance = leader.defineOn(find, {
+      name: 'cluster.balance',
+      action: 'admin',
+      run: (cluster, request) => balance(cluster, request, view()),
+    });
+    this.setDrained = leader.defineOn(find, {
+      name: 'members.setDrained',
+      action: 'admin',
+      run: (cluster, request) => this.setDrainedHere(cluster, request),
+    });
+    this.handedOver = leader.defineAt(() => requireCluster(view()), {
+      name: 'members.handedOver',
+      action: 'admin',
+      isRead: true,
+      run: () => this.handedOverHere(),
+    });
+  }
+
+  /**
+   * Has a member lead nothing until {@link endDrain}. Resolves when that is so, with the names of those streams that
+   * it goes on leading because no other member that may lead has a replica. Rejects with QUORUM_AT_RISK where no other
+   * member could lead, and with OUTCOME_UNKNOWN where it takes too long.
+   */
+  async drain(caller: Caller, actor: ActorId): Promise<readonly string[]> {
+    await this.setDrained(caller, { actor, isDrained: true });
+    try {
+      return await this.handedOver(caller, { stream: '', actor });
+    } catch (cause) {
+      const message = `actor ${actor} is drained, and may still lead: ${messageOf(cause)}`;
+      throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
+    }
+  }
+
+  async endDrain(caller: Caller, actor: ActorId): Promise<void> {
+    await this.setDrained(caller, { actor, isDrained: false });
+  }
+
+  private async setDrainedHere(cluster: Cluster, { actor, isDrained }: DrainRequest): Promise<void> {
+    const { instance } = await findMember(cluster, actor);
+    const { self, isLinked } = this.view();
+    const { fit } = standingOf(cluster.state.members);
+    const successors = cluster.state.members.filter(
+      (member) =>
+        member.actor !== actor && fit.includes(member.actor) && (member.actor === self.actor || isLinked(member)),
+    );
+    if (isDrained && successors.length === 0)
+      throw new FlotillaError(
+        'QUORUM_AT_RISK',
+        `without actor ${actor} nobody could lead: each other member is drained, leaving, or can't be reached. ` +
+          'Nothing was changed',
+      );
+    await cluster.drain({ actor, instance, isDrained });
+  }
+
+  /** Resolves when this node leads nothing that another one may lead, with what it goes on leading. */
+  private async handedOverHere(): Promise<readonly string[]> {
+    const cluster = requireCluster(this.view());
+    // It may not have heard yet that it is drained.
+    await cluster.group.confirmReadIndex();
+    const late = AbortSignal.timeout(LIMITS.memberChangeMs);
+    for (;;) {
+      const { state, group } = cluster;
+      const led = this.view().groups.filter(({ role }) => role === 'leader');
+      const [next, ...others] = led.filter(({ id }) => successorsOf(state, id, group.self).length > 0);
+      if (next === undefined) return led.flatMap(({ id }) => streamOf(state, id)?.name ?? []);
+      await next.roleChanged(late);
+      if (late.aborted) throw new FlotillaError('NOT_READY', `${others.length + 1} groups are not handed over yet`);
+    }
+  }
+}
+
+async function balance(
+  cluster: Cluster,
+  { dryRun }: BalanceRequest,
+  { isLinked }: PlacementView,
+): Promise<readonly StreamMove[]> {
+  // The leader may be new, and not know all of the streams yet.
+  await cluster.group.confirmReadIndex();
+  const before = cluster.state;
+  const unreachable = cluster.unreachableBy(isLinked);
+  const moves = movesBetween(before, balanced(before, unreachable));
+  if (dryRun || moves.length === 0) return moves;
+  await cluster.balance({ unreachable });
+  return movesBetween(before, cluster.state);
+}

@@ -1,0 +1,129 @@
+import { invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import type { EventId } from '../../event/index.js';
+import {
+  type ConsumerGroup,
+  GROUP_ORDERS,
+  type GroupOrder,
+  type GroupSettings,
+  lagOf,
+} from '../../machine/stream/index.js';
+import { type RunnerFigures, type Stream, unknownGroup } from '../../stream/index.js';
+import type { FilterTerms } from '../../wire/index.js';
+import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
+import { checkedTime } from '../read/read-request.js';
+import { storedFilter } from '../read/stored-filter.js';
+import { requireIncarnation } from '../streams/streams.js';
+
+/** Settings as a caller gives them; what is absent has its default. */
+export type NewGroupSettings = {
+  readonly [Name in Exclude<keyof GroupSettings, 'filter'>]?: GroupSettings[Name] | undefined;
+} & { readonly filter?: FilterTerms | undefined };
+
+/** Where a group begins; `beginning` and `end` are those of the stream. */
+export type GroupStart =
+  | 'beginning'
+  | 'end'
+  /** Behind this event, which is one of the stream; refused where that has another `incarnation`. */
+  | { readonly after: EventId; readonly incarnation?: string | undefined }
+  /** With the first event that was appended at this log time or later, UTC milliseconds. */
+  | { readonly sinceMs: number };
+
+export interface GroupInfo
+  extends Omit<ConsumerGroup, 'settled' | 'failed' | 'unparked' | 'replays' | 'replaying' | 'webhook' | 'attempts'>,
+    RunnerFigures {
+  /** Events behind the group's position, whether they concern it or not, and parked ones that come again. */
+  readonly lag: number;
+}
+
+/** A group, on the leader of its stream. Throws NOT_FOUND. */
+export function infoOf(stream: Stream, name: string): GroupInfo {
+  const group = groupOf(stream, name);
+  const { settings, generation, position, acknowledged, parked, redelivered, skipped } = group;
+  return {
+    ...{ name: group.name, settings, generation, position, acknowledged, parked, redelivered, skipped },
+    ...stream.consumers.figuresOf(group),
+    lag: lagOf(group, stream.state.nextCounter),
+  };
+}
+
+/** Throws NOT_FOUND. */
+export function groupOf(stream: Stream, name: string): ConsumerGroup {
+  const group = stream.state.groups.get(name);
+  if (group === undefined) throw unknownGroup(name);
+  return group;
+}
+
+/** That of a webhook is the leader's own. Throws INVALID_ARGUMENT for it, and NOT_FOUND. */
+export function requireOpenGroup(stream: Stream, name: string): ConsumerGroup {
+  const group = groupOf(stream, name);
+  if (group.webhook === undefined) return group;
+  throw invalidArgument(`name: group "${group.name}" is a webhook: it has no other members, and settings of its own`);
+}
+
+/** Counter of the event behind which a group begins, on the leader. Rejects as a read that begins there. */
+export async function positionOf(stream: Stream, start: GroupStart): Promise<number> {
+  const { afterCounter } = firstPosition(stream);
+  if (start === 'beginning') return afterCounter;
+  if (start === 'end') return stream.state.nextCounter - 1;
+  if ('after' in start) {
+    requireIncarnation(stream, start.incarnation ?? '', 'start.incarnation');
+    const bound = { id: start.after, included: false, field: 'start.after_id' };
+    return (await startPosition(stream, bound)).afterCounter;
+  }
+  const sinceMs = checkedTime(start.sinceMs, 'start.since_ms');
+  const index = await stream.group.indexOfTime(stream.state.timeBound(sinceMs));
+  if (index === undefined || index > stream.state.appliedIndex) return stream.state.nextCounter - 1;
+  return Math.max(afterCounter, await lastCounterAt(stream, logIndex(index - 1)));
+}
+
+const DEFAULTS: Omit<GroupSettings, 'filter'> = {
+  order: 'namespace',
+  ackTimeoutMs: 30_000,
+  maxDeliveries: 20,
+  backoffMs: 1000,
+  backoffMaxMs: 5 * 60_000,
+  maxInFlight: LIMITS.groupEvents,
+  maxInFlightPerMember: LIMITS.groupMemberEvents,
+};
+
+/** `given`: what of them changes. Throws INVALID_ARGUMENT. */
+export function changedSettings(settings: GroupSettings, given: NewGroupSettings): GroupSettings {
+  const changes = Object.entries(given).filter(([, value]) => value !== undefined);
+  return settingsOf({ ...settings, ...Object.fromEntries(changes) });
+}
+
+/** With every default written out, so that settings that are the same look so. Throws INVALID_ARGUMENT. */
+export function settingsOf({ filter = {}, ...given }: NewGroupSettings): GroupSettings {
+  const stored = storedFilter(filter);
+  const order = given.order ?? DEFAULTS.order;
+  if (!isOrder(order)) throw invalidArgument(`order: ${String(order)} is not one of ${GROUP_ORDERS.join(', ')}`);
+  const numberOf = (name: Exclude<keyof typeof DEFAULTS, 'order'>): number => {
+    const value = given[name] ?? DEFAULTS[name];
+    if (Number.isSafeInteger(value) && value >= 1 && value <= MOST[name]) return value;
+    throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${MOST[name]}`);
+  };
+  return {
+    filter: stored,
+    order,
+    ackTimeoutMs: numberOf('ackTimeoutMs'),
+    maxDeliveries: numberOf('maxDeliveries'),
+    backoffMs: numberOf('backoffMs'),
+    backoffMaxMs: numberOf('backoffMaxMs'),
+    maxInFlight: numberOf('maxInFlight'),
+    maxInFlightPerMember: numberOf('maxInFlightPerMember'),
+  };
+}
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const MOST = {
+  ackTimeoutMs: DAY_MS,
+  maxDeliveries: 1_000_000,
+  backoffMs: DAY_MS,
+  backoffMaxMs: DAY_MS,
+  maxInFlight: LIMITS.groupEvents,
+  maxInFlightPerMember: LIMITS.groupMemberEvents,
+} as const;
+
+function isOrder(order: string): order is GroupOrder {
+  return GROUP_ORDERS.some((known) => known === order);
+}

@@ -1,0 +1,208 @@
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { checkGroupName } from '../../event/index.js';
+import type { Delivery, ParkedEvent, PullTerms, Settlement, Stream } from '../../stream/index.js';
+import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
+import type { Intake } from '../produce/intake.js';
+import { Reader, type Reading } from '../read/reading.js';
+import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
+import type { Calls } from '../routing/calls.js';
+import type { LeaderCall, LeaderUseCase } from '../routing/leader-calls.js';
+import type { Listing } from '../routing/stream-calls.js';
+import { findStream, type Streams } from '../streams/streams.js';
+import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
+import { changedSettings, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
+import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
+import { filterWithin, isVisible, requireManageable, requireVisible } from './group-scope.js';
+import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
+
+/** A group of a stream, of which an empty name is the default one's. */
+export interface GroupName {
+  readonly stream: string;
+  readonly name: string;
+}
+
+export interface NewGroup extends GroupName {
+  readonly settings: NewGroupSettings;
+  readonly start: GroupStart;
+}
+
+/** What is absent stays as it is. */
+export interface GroupChanges extends GroupName {
+  readonly settings: NewGroupSettings;
+}
+
+export interface GroupReset extends GroupName {
+  readonly start: GroupStart;
+}
+
+export interface GroupUseCasesOptions {
+  readonly streams: Streams;
+  readonly intake: Intake;
+  readonly reading: Reading;
+  readonly calls: Calls;
+  readonly onSubscribed?: OnSubscribed | undefined;
+}
+
+const MANAGING = { action: 'manage', isNarrowed: true } as const;
+const CONSUMING = { action: 'consume', isNarrowed: true } as const;
+const LOOKING = { action: 'read', isRead: true, isNarrowed: true } as const;
+
+/** Consumer groups: what the leader of their stream does for their members, and for who looks after them. */
+export class GroupUseCases {
+  /**
+   * Resolves with the group that there is then. Rejects with ALREADY_EXISTS where it has other settings, and with
+   * LIMIT_REACHED.
+   */
+  readonly create: LeaderCall<NewGroup, GroupInfo>;
+  readonly show: LeaderCall<GroupName, GroupInfo>;
+  readonly list: LeaderCall<Pick<GroupName, 'stream'>, GroupInfo[]>;
+  /** Members join again. */
+  readonly change: LeaderCall<GroupChanges, GroupInfo>;
+  /** Sets a group back, or on. */
+  readonly reset: LeaderCall<GroupReset, GroupInfo>;
+  readonly delete: LeaderCall<GroupName, void>;
+  /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
+  readonly pull: LeaderCall<GroupName & PullTerms, readonly Delivery[]>;
+  /** Rejects with DELIVERY_EXPIRED where one of the answers counts no more; then none does. */
+  readonly settle: LeaderCall<GroupName & Omit<Settlement, 'batch'>, void>;
+  /** Parked events come to their group again, from the first on; resolves with how many. */
+  readonly replay: LeaderCall<UnparkRequest, number>;
+  /** Parked events don't come again. */
+  readonly drop: LeaderCall<UnparkRequest, number>;
+  /** The events that a group has parked, in the order in which it did. */
+  readonly parked: Listing<ParkedRequest, readonly ParkedEvent[]>;
+  private readonly options: GroupUseCasesOptions;
+
+  constructor(options: GroupUseCasesOptions) {
+    const { reading } = options;
+    const { leader, anywhere, relayed } = options.calls;
+    this.options = options;
+    this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
+    this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
+    this.list = leader.define({ name: 'groups.list', ...LOOKING, run: onConfirmedLeader(list) });
+    this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
+    this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
+    this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
+    this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
+    this.settle = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
+    const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest, scope?: Scope) =>
+      await reading.admit(() =>
+        unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), scope),
+      );
+    this.replay = leader.define({ name: 'groups.replay', ...MANAGING, run: unparking(true) });
+    this.drop = leader.define({ name: 'groups.drop', ...MANAGING, run: unparking(false) });
+    this.parked = anywhere.listing('groups.parked', (...call) => this.parkedHere(...call));
+    relayed.answerTo(JOIN, (caller, relay) => this.consume(caller, relayedMember(relay)));
+  }
+
+  private async *parkedHere(
+    caller: Caller,
+    request: ParkedRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
+    const scope = namespacesFor(caller, 'read', request.stream);
+    const { streams, reading } = this.options;
+    const stream = await findStream(streams, request.stream);
+    reading.enter();
+    try {
+      yield* listParked(stream, request, new Reader(reading, signal), scope);
+    } finally {
+      reading.leave();
+    }
+  }
+
+  /** A member of a group, from its first request until it leaves. */
+  async consume(caller: Caller, call: MemberStream): Promise<void> {
+    // On which stream shows when it joins.
+    authorize(caller, 'consume');
+    const { intake, onSubscribed } = this.options;
+    intake.requireOpen();
+    const join = (member: MemberStream): Promise<void> =>
+      intake.trackSession(new MemberSession({ ...this.options, caller, call: member }));
+    // Where another node has passed it on, that one tells of it.
+    if (onSubscribed === undefined || caller.via !== undefined) await join(call);
+    else await tellingOfMember(onSubscribed, caller, call, join);
+  }
+}
+
+/** A new leader has applied all that came before it then. */
+export function onConfirmedLeader<Request, Answer>(
+  run: (stream: Stream, request: Request, scope?: Scope, signal?: AbortSignal) => Answer | Promise<Answer>,
+): LeaderUseCase<Request, Answer>['run'] {
+  return async (stream, ...call) => {
+    await stream.group.confirmReadIndex();
+    return await run(stream, ...call);
+  };
+}
+
+async function create(stream: Stream, { name, settings, start }: NewGroup, scope?: Scope): Promise<GroupInfo> {
+  const filter = filterWithin(settings.filter ?? {}, scope);
+  const wanted = settingsOf({ ...settings, filter });
+  checkGroupName(name, 'name');
+  const { groups } = stream.state;
+  if (groups.get(name) === undefined && groups.size >= LIMITS.consumerGroups)
+    throw new FlotillaError(
+      'LIMIT_REACHED',
+      `the stream has ${LIMITS.consumerGroups} groups, which is as many as it may have: delete one first`,
+    );
+  const position = await positionOf(stream, start);
+  await stream.consumers.change({ action: 'create', name, settings: wanted, position });
+  const created = infoOf(stream, name);
+  // What was left out is as the group has it.
+  const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
+  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) return created;
+  throw new FlotillaError('ALREADY_EXISTS', `group "${created.name}" is there with other settings`);
+}
+
+async function change(stream: Stream, { name, settings }: GroupChanges, scope?: Scope): Promise<GroupInfo> {
+  requireManageable(stream, name, scope);
+  const filter = settings.filter && filterWithin(settings.filter, scope);
+  const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter });
+  await stream.consumers.change({ action: 'set', name, settings: wanted });
+  return infoOf(stream, name);
+}
+
+function show(stream: Stream, { name }: GroupName, scope?: Scope): GroupInfo {
+  requireVisible(stream, name, scope);
+  return infoOf(stream, name);
+}
+
+function list(stream: Stream, _: unknown, scope?: Scope): GroupInfo[] {
+  const visible = stream.state.groups.all().filter((group) => isVisible(group, scope));
+  return visible.map(({ name }) => infoOf(stream, name));
+}
+
+async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
+  requireManageable(stream, name, scope);
+  await stream.consumers.change({ action: 'reset', name, position: await positionOf(stream, start) });
+  return infoOf(stream, name);
+}
+
+async function remove(stream: Stream, { name }: GroupName, scope?: Scope): Promise<void> {
+  requireManageable(stream, name, scope);
+  await stream.consumers.change({ action: 'delete', name });
+}
+
+async function pull(
+  stream: Stream,
+  { name, limit, waitMs }: GroupName & PullTerms,
+  scope?: Scope,
+  signal?: AbortSignal,
+): Promise<readonly Delivery[]> {
+  requireVisible(stream, name, scope);
+  requireOpenGroup(stream, name);
+  const deliveries = await stream.consumers.pull(name, { limit, waitMs }, signal);
+  // The group may have got another filter meanwhile.
+  return deliveries.filter(({ event }) => scope?.matches(event.namespace) ?? true);
+}
+
+async function settle(
+  stream: Stream,
+  { name, ...settlement }: GroupName & Omit<Settlement, 'batch'>,
+  scope?: Scope,
+): Promise<void> {
+  requireVisible(stream, name, scope);
+  requireOpenGroup(stream, name);
+  const { acknowledged, refused, extended } = settlement;
+  await stream.consumers.settle(name, { acknowledged, refused, extended });
+}

@@ -1,0 +1,152 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { compileNamespaces, type EventId, parseEventId } from '../../event/index.js';
+import { type ConsumerGroup, type CounterRange, joined, type Unparking, without } from '../../machine/stream/index.js';
+import { type ParkedEvent, parkedEventOf, type Stream } from '../../stream/index.js';
+import type { Scope } from '../auth/authorize.js';
+import { committedEnd } from '../read/read-position.js';
+import { countOf } from '../read/read-request.js';
+import type { Reader } from '../read/reading.js';
+import { groupOf } from './group-info.js';
+import { requireManageable, requireVisible } from './group-scope.js';
+
+/** Some of the events that a group has parked: from the first on, where no other one is named. */
+export interface ParkedSelection {
+  /** Empty: the default one. */
+  readonly stream: string;
+  readonly group: string;
+  /** The namespaces that the events had; without any: all. */
+  readonly globs?: readonly string[];
+  /** At most so many; none or 0: no limit. */
+  readonly limit?: number;
+}
+
+export interface ParkedRequest extends ParkedSelection {
+  /** Begin behind the event with this copy. */
+  readonly afterCopyId?: string;
+}
+
+export interface UnparkRequest extends ParkedSelection {
+  /** Change nothing. */
+  readonly dryRun?: boolean;
+}
+
+/** A parked event, and the counters from behind the copy before its own up to that. */
+interface Found {
+  readonly parked: ParkedEvent;
+  readonly range: CounterRange;
+}
+
+export async function* listParked(
+  stream: Stream,
+  request: ParkedRequest,
+  reader: Reader,
+  scope: Scope | undefined,
+): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
+  const selects = selectionOf(request, scope);
+  const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
+  let left = countOf(request.limit, 'limit');
+  const group = await findGroup(stream, request.group);
+  requireVisible(stream, request.group, scope);
+  for await (const page of standing(stream, group, reader, after)) {
+    const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
+    yield* inMessages(events.slice(0, left));
+    left -= events.length;
+    if (left <= 0) return;
+  }
+}
+
+/** Takes parked events off, on the leader: they come to their group again, or are dropped. Resolves with how many. */
+export async function unpark(
+  stream: Stream,
+  { isReplay, ...request }: UnparkRequest & { readonly isReplay: boolean },
+  reader: Reader,
+  scope: Scope | undefined,
+): Promise<number> {
+  if (scope !== undefined) requireManageable(stream, request.group, scope);
+  const selects = selectionOf(request, scope);
+  const limit = countOf(request.limit, 'limit');
+  let count = 0;
+  await stream.consumers.unpark(request.group, async (group) => {
+    const chosen = await choose(stream, group, reader, { selects, limit });
+    ({ count } = chosen);
+    return request.dryRun === true ? undefined : { ...chosen, isReplay };
+  });
+  return count;
+}
+
+async function choose(
+  stream: Stream,
+  group: ConsumerGroup,
+  reader: Reader,
+  { selects, limit }: { readonly selects: (namespace: string) => boolean; readonly limit: number },
+): Promise<Omit<Unparking, 'isReplay'>> {
+  let copies: CounterRange[] = [];
+  let count = 0;
+  let all = 0;
+  for await (const page of standing(stream, group, reader)) {
+    all += page.length;
+    const selected = page.filter(({ parked }) => selects(parked.event.namespace)).slice(0, limit - count);
+    count += selected.length;
+    copies = joined([...copies, ...selected.map(({ range }) => range)]);
+    checkRanges(joined([...group.unparked, ...copies]));
+    if (count === limit) return { copies, count, lost: 0 };
+  }
+  return { copies, count, lost: group.parked - all };
+}
+
+function checkRanges({ length }: readonly CounterRange[]): void {
+  if (length <= LIMITS.unparkedRanges) return;
+  throw new FlotillaError(
+    'LIMIT_REACHED',
+    'globs: too many of the events between these stay parked: replay or drop those first, or leave the globs out',
+  );
+}
+
+/** What is parked as of now, some at a time. */
+async function* standing(
+  stream: Stream,
+  { name, unparked }: ConsumerGroup,
+  reader: Reader,
+  after?: EventId,
+): AsyncGenerator<readonly Found[], void, undefined> {
+  const begin = (after?.counter ?? 0) + 1;
+  const end = stream.state.nextCounter - 1;
+  if (begin > end) return;
+  for (const range of without([[begin, end]], unparked)) {
+    let [first] = range;
+    const pages = stream.parkedCopies(name, range, reader);
+    for (;;) {
+      const { value: page = [], done } = await reader.withRecords(() => pages.next());
+      if (done === true) break;
+      yield page.map((copy) => {
+        const found: Found = { parked: parkedEventOf(copy), range: [first, copy.id.counter] };
+        first = copy.id.counter + 1;
+        return found;
+      });
+    }
+  }
+}
+
+/** That there is none is final, so it is said only where a majority has confirmed it. */
+async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
+  const { confirmed } = await committedEnd(stream);
+  if (!confirmed && stream.state.groups.get(name) === undefined) await stream.group.confirmReadIndex();
+  return groupOf(stream, name);
+}
+
+function selectionOf({ globs = [] }: ParkedSelection, scope: Scope | undefined): (namespace: string) => boolean {
+  const asked = globs.length === 0 ? undefined : compileNamespaces({ globs });
+  return (namespace) => (asked?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
+}
+
+/** As many at once as one message may well have. */
+function* inMessages(events: readonly ParkedEvent[]): Generator<readonly ParkedEvent[], void, undefined> {
+  let [begin, bytes] = [0, 0];
+  for (const [at, { event }] of events.entries()) {
+    bytes += event.data.byteLength;
+    if (bytes < LIMITS.readResponseBytes && at - begin < LIMITS.listedNamespaces) continue;
+    yield events.slice(begin, at + 1);
+    [begin, bytes] = [at + 1, 0];
+  }
+  if (begin < events.length) yield events.slice(begin);
+}

@@ -1,0 +1,254 @@
+import { randomUUID } from 'node:crypto';
+import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkGroupName } from '../../event/index.js';
+import {
+  isWebhook,
+  pauseOf,
+  UNDELIVERABLE,
+  WEBHOOK_FORMATS,
+  type Webhook,
+  type WebhookAttempt,
+  type WebhookGroup,
+  type WebhookSecret,
+} from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import { checkSecret, newSecret } from '../../webhook/index.js';
+import { countOf } from '../read/read-request.js';
+import type { Calls } from '../routing/calls.js';
+import type { LeaderCall } from '../routing/leader-calls.js';
+import {
+  changedSettings,
+  type GroupInfo,
+  type GroupStart,
+  infoOf,
+  type NewGroupSettings,
+  positionOf,
+  settingsOf,
+} from './group-info.js';
+import { type GroupName, onConfirmedLeader } from './groups.js';
+
+/** What of a webhook's group there is to choose. */
+type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
+
+/** And of the webhook itself. */
+type Target = Pick<Webhook, 'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'maxPerMinute' | 'onUndeliverable'>;
+
+/** As a caller gives them; what is absent has its default, or stays as it is. */
+export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Target[Name] | undefined };
+
+export interface NewWebhook extends GroupName {
+  readonly settings: WebhookSettings;
+  readonly start: GroupStart;
+  /** Empty: one is made. */
+  readonly secret?: string;
+}
+
+export interface WebhookChanges extends GroupName {
+  readonly settings: WebhookSettings;
+}
+
+export interface SecretRotation extends GroupName {
+  /** Empty: one is made. */
+  readonly secret?: string;
+  /** Requests are signed with the secrets before it for so long, too. */
+  readonly overlapMs: number;
+}
+
+export interface AttemptsRequest extends GroupName {
+  /** None or 0: all. */
+  readonly limit?: number;
+}
+
+/** A webhook without its secrets, and how far its group is. */
+export interface WebhookInfo extends Omit<Webhook, 'secrets' | 'incarnation'>, GroupInfo {}
+
+export interface WebhookWithSecret {
+  readonly webhook: WebhookInfo;
+  /** It is told this once. */
+  readonly secret: string;
+}
+
+/** Webhooks: consumer groups of which the stream's leader sends the events to a URL. */
+export class WebhookUseCases {
+  /** Rejects with ALREADY_EXISTS where there is a webhook, or a group, of that name, and with LIMIT_REACHED. */
+  readonly create: LeaderCall<NewWebhook, WebhookWithSecret>;
+  readonly show: LeaderCall<GroupName, WebhookInfo>;
+  /** By name. */
+  readonly list: LeaderCall<Pick<GroupName, 'stream'>, WebhookInfo[]>;
+  readonly change: LeaderCall<WebhookChanges, WebhookInfo>;
+  readonly pause: LeaderCall<GroupName, WebhookInfo>;
+  /** The event that it paused with has all its attempts again. */
+  readonly resume: LeaderCall<GroupName, WebhookInfo>;
+  readonly rotateSecret: LeaderCall<SecretRotation, WebhookWithSecret>;
+  /** Sends an event that is none of the stream, also where the webhook is paused. */
+  readonly test: LeaderCall<GroupName, WebhookAttempt>;
+  /** The last ones, the newest first. */
+  readonly attempts: LeaderCall<AttemptsRequest, readonly WebhookAttempt[]>;
+  readonly delete: LeaderCall<GroupName, void>;
+
+  constructor({ leader }: Pick<Calls, 'leader'>) {
+    const define = <Request extends { readonly stream: string }, Answer>(
+      name: string,
+      run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
+    ): LeaderCall<Request, Answer> =>
+      leader.define({ name: `webhooks.${name}`, action: 'manage', run: onConfirmedLeader(run) });
+    this.create = define('create', create);
+    this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
+    this.list = define('list', (stream) =>
+      stream.state.groups.all().flatMap((group) => (isWebhook(group) ? [webhookInfoOf(stream, group.name)] : [])),
+    );
+    this.change = define('change', change);
+    this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, 'somebody has paused it'));
+    this.resume = define('resume', (stream, { name }: GroupName) => setPaused(stream, name, ''));
+    this.rotateSecret = define('rotateSecret', rotateSecret);
+    this.test = define('test', test);
+    this.attempts = define('attempts', attempts);
+    this.delete = define('delete', async (stream, { name }: GroupName) => {
+      webhookOf(stream, name);
+      await stream.consumers.change({ action: 'delete', name });
+    });
+  }
+}
+
+/** A URL has to be given: this one is none. */
+const DEFAULTS: Target = {
+  url: '',
+  format: 'json',
+  timeoutMs: 10_000,
+  maxRedirects: 0,
+  maxPerMinute: 0,
+  onUndeliverable: 'park',
+};
+
+/**
+ * What its group has that nobody chooses: the member is part of the leader, and has time-outs of its own, so that it
+ * never has to lose an event.
+ */
+const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
+
+async function create(stream: Stream, { name, settings, start, secret }: NewWebhook): Promise<WebhookWithSecret> {
+  checkGroupName(name, 'name');
+  const own = newest(secret);
+  const webhook: Webhook = {
+    ...targetOf(DEFAULTS, settings),
+    secrets: [own],
+    pausedFor: '',
+    incarnation: stream.group.incarnation,
+  };
+  const { order = 'all' } = settings;
+  const groupSettings = settingsOf({ ...choicesOf(settings), order, ...OWN });
+  const { groups } = stream.state;
+  if (groups.get(name) !== undefined)
+    throw new FlotillaError('ALREADY_EXISTS', `there is a webhook or a consumer group "${name}": choose another name`);
+  if (groups.webhooks().length >= LIMITS.webhooks)
+    throw new FlotillaError('LIMIT_REACHED', `the stream has ${LIMITS.webhooks} webhooks: delete one first`);
+  if (groups.size >= LIMITS.consumerGroups)
+    throw new FlotillaError('LIMIT_REACHED', `the stream has ${LIMITS.consumerGroups} groups: delete one first`);
+  const position = await positionOf(stream, start);
+  await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
+  return withSecret(stream, name, own);
+}
+
+async function change(stream: Stream, { name, settings }: WebhookChanges): Promise<WebhookInfo> {
+  const before = webhookOf(stream, name);
+  await stream.consumers.change({
+    action: 'set',
+    name,
+    settings: changedSettings(before.settings, choicesOf(settings)),
+    webhook: targetOf(before.webhook, settings),
+  });
+  return webhookInfoOf(stream, name);
+}
+
+async function setPaused(stream: Stream, name: string, pausedFor: string): Promise<WebhookInfo> {
+  const { incarnation } = stream.group;
+  // What is so already needs no change, and a reason that is there stays.
+  if ((pauseOf(webhookOf(stream, name).webhook, incarnation) === '') !== (pausedFor === ''))
+    await stream.consumers.change({ action: 'set', name, webhook: { pausedFor, incarnation } });
+  return webhookInfoOf(stream, name);
+}
+
+async function rotateSecret(stream: Stream, { name, secret, overlapMs }: SecretRotation): Promise<WebhookWithSecret> {
+  checkRange('overlap_ms', overlapMs, 0, LIMITS.secretOverlapMsMax);
+  const { webhook } = webhookOf(stream, name);
+  const nowMs = Date.now();
+  const before = webhook.secrets
+    .map((each) => ({ ...each, untilMs: Math.min(each.untilMs ?? Number.POSITIVE_INFINITY, nowMs + overlapMs) }))
+    .filter(({ untilMs }) => untilMs > nowMs);
+  const own = newest(secret);
+  const secrets = [own, ...before].slice(0, LIMITS.webhookSecrets);
+  await stream.consumers.change({ action: 'set', name, webhook: { secrets } });
+  return withSecret(stream, name, own);
+}
+
+function attempts(stream: Stream, { name, limit }: AttemptsRequest): readonly WebhookAttempt[] {
+  const count = countOf(limit, 'limit');
+  return (webhookOf(stream, name).attempts ?? []).toReversed().slice(0, count);
+}
+
+async function test(stream: Stream, { name }: GroupName): Promise<WebhookAttempt> {
+  const { webhook } = webhookOf(stream, name);
+  return await stream.webhooks.try(webhook, {
+    id: `test-${randomUUID()}`,
+    namespace: '/$test',
+    timestamp: new Date().toISOString(),
+    type: 'flotilla.test',
+    data: `a test of webhook ${name}`,
+  });
+}
+
+function newest(secret = ''): WebhookSecret {
+  if (secret !== '') checkSecret(secret, 'secret');
+  return { secret: secret === '' ? newSecret() : secret };
+}
+
+/** Throws NOT_FOUND, also where a group of that name is no webhook. */
+function webhookOf(stream: Stream, name: string): WebhookGroup {
+  const group = stream.state.groups.get(name);
+  if (group !== undefined && isWebhook(group)) return group;
+  throw new FlotillaError('NOT_FOUND', `the stream has no webhook "${name}"`);
+}
+
+function webhookInfoOf(stream: Stream, name: string): WebhookInfo {
+  const { secrets, incarnation, ...webhook } = webhookOf(stream, name).webhook;
+  const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
+  return { ...webhook, pausedFor, ...infoOf(stream, name) };
+}
+
+/** Throws ALREADY_EXISTS where the secret is not in force, because another one came at the same time. */
+function withSecret(stream: Stream, name: string, { secret }: WebhookSecret): WebhookWithSecret {
+  if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
+    return { webhook: webhookInfoOf(stream, name), secret };
+  throw new FlotillaError('ALREADY_EXISTS', `somebody else has given webhook "${name}" a secret at the same time`);
+}
+
+function choicesOf({ filter, order, maxDeliveries, backoffMs, backoffMaxMs }: WebhookSettings): Choices {
+  return { filter, order, maxDeliveries, backoffMs, backoffMaxMs };
+}
+
+/** Throws INVALID_ARGUMENT. */
+function targetOf(before: Target, settings: WebhookSettings): Target {
+  const { url = before.url, format = before.format, timeoutMs = before.timeoutMs } = settings;
+  const { maxRedirects = before.maxRedirects, onUndeliverable = before.onUndeliverable } = settings;
+  const { maxPerMinute = before.maxPerMinute } = settings;
+  checkUrl(url);
+  checkOneOf('format', format, WEBHOOK_FORMATS);
+  checkOneOf('on_undeliverable', onUndeliverable, UNDELIVERABLE);
+  checkRange('timeout_ms', timeoutMs, 1, LIMITS.webhookTimeoutMsMax);
+  checkRange('max_redirects', maxRedirects, 0, LIMITS.webhookRedirects);
+  checkRange('max_per_minute', maxPerMinute, 0, LIMITS.webhookPerMinuteMax);
+  return { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable };
+}
+
+function checkUrl(text: string): void {
+  const url = text.length <= LIMITS.webhookUrlLength && URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol))
+    throw invalidArgument(`url: it must be an http or https URL of at most ${LIMITS.webhookUrlLength} characters`);
+  if (url.username !== '' || url.password !== '')
+    throw invalidArgument('url: leave the user and password out: receivers tell by the signature who sends');
+}
+
+function checkOneOf(field: string, value: string, known: readonly string[]): void {
+  if (known.includes(value)) return;
+  throw invalidArgument(`${field}: ${JSON.stringify(value)} is none of ${known.join(', ')}`);
+}

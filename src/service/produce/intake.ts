@@ -1,0 +1,212 @@
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  type ConditionTerms,
+  checkNewEvent,
+  compileConditions,
+  type EventId,
+  type EventLimits,
+  type NewEvent,
+  NO_PRODUCER,
+  type ProducerStamp,
+} from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import { isFirstOfUnnamed } from '../../machine/stream/index.js';
+import type { Stream, SubmittedBatch } from '../../stream/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
+import { namespacesFor, requireWithin } from '../auth/authorize.js';
+import { requireIncarnation } from '../streams/streams.js';
+
+/** The events of a batch, in the form in which they came in. */
+export type BatchContent =
+  | { readonly kind: 'events'; readonly events: readonly NewEvent[] }
+  /** Encoded by its producer. */
+  | { readonly kind: 'packed'; readonly packed: PackedBody }
+  /** What {@link checkBatch} made of it, away from the event loop. */
+  | { readonly kind: 'checked'; readonly body: PackedBody };
+
+/** A batch as a producer hands it in. */
+export interface NewBatch {
+  /** Empty: the default one. */
+  readonly stream: string;
+  readonly content: BatchContent;
+  /** The stream recognises the batch by it when it comes again; absent: it does not. */
+  readonly stamp?: ProducerStamp | undefined;
+  /** The incarnation that the stream must have for the stamp to count; empty: whichever it has. */
+  readonly incarnation?: string | undefined;
+  /** Monotonic, of this process: the first attempt of the batch was sent later than this; absent: that is unknown. */
+  readonly firstSentAfterMs?: number | undefined;
+  /** All of them must hold where the batch would stand. */
+  readonly conditions?: readonly ConditionTerms[];
+}
+
+/** Events that are not to be stored. */
+export type NonDurableRequest = Pick<NewBatch, 'stream' | 'content'>;
+
+/** A batch on its way to another node, which has other clocks: it is told how old the batch is. */
+export interface PassedOnBatch extends Omit<NewBatch, 'content' | 'firstSentAfterMs'> {
+  readonly content: Extract<BatchContent, { readonly kind: 'packed' }>;
+  readonly firstSentMsAgo: number | undefined;
+}
+
+/** A batch that another node has passed on. */
+export function arrivedBatch({ firstSentMsAgo, ...batch }: PassedOnBatch, arrival: Arrival): NewBatch {
+  return { ...batch, firstSentAfterMs: firstSentMsAgo && firstSentAfter(firstSentMsAgo, arrival) };
+}
+
+/** When a call's messages were sent; see `CallContext`. */
+export interface Arrival {
+  readonly sentAfterMs: number;
+}
+
+/** By the age that the sender gives a batch. Its clock may be slower than this node's, but not by that much. */
+export function firstSentAfter(firstSentMsAgo: number, { sentAfterMs }: Arrival): number {
+  return sentAfterMs - firstSentMsAgo * CLOCK_RATES_APART;
+}
+
+const CLOCK_RATES_APART = 1.01;
+
+/** What the producer holds once its batch is durable. */
+export interface Receipt {
+  readonly firstId: EventId;
+  readonly lastId: EventId;
+  readonly count: number;
+  readonly term: number;
+  readonly logIndex: number;
+  readonly incarnation: string;
+  /** Positions of the events that are kept as dead letters. */
+  readonly deadLetters: readonly number[];
+}
+
+/**
+ * The encoded body of a batch, checked in full: past this point no code looks into it again before a consumer. Throws
+ * INVALID_ARGUMENT or MESSAGE_TOO_LARGE.
+ */
+export function checkBatch(content: BatchContent, limits: EventLimits): PackedBody {
+  if (content.kind === 'checked') return content.body;
+  if (content.kind === 'packed') {
+    checkPackedBody(content.packed, limits);
+    return content.packed;
+  }
+  const { events } = content;
+  if (events.length === 0) throw invalidArgument('events: a batch has at least one event');
+  if (events.length > LIMITS.eventsPerBatch) {
+    throw invalidArgument(
+      `events: ${events.length} are more than the ${LIMITS.eventsPerBatch} that one batch may have`,
+    );
+  }
+  for (const [position, event] of events.entries()) checkNewEvent(event, limits, `events[${position}]`);
+  return packBody(events);
+}
+
+interface Stoppable {
+  stop(error: FlotillaError): void;
+}
+
+/** What a node takes in of its producers: nothing new once it stops, and it ends when all that was is answered. */
+export class Intake {
+  private readonly limits: EventLimits;
+  private readonly metrics: Metrics;
+  /** Calls that may have something in the log and not yet answered. */
+  private readonly running = new Set<Promise<unknown>>();
+  private readonly sessions = new Set<Stoppable>();
+  private stopping: FlotillaError | undefined;
+
+  constructor({ limits, metrics }: { readonly limits: EventLimits; readonly metrics: Metrics }) {
+    this.limits = limits;
+    this.metrics = metrics;
+  }
+
+  /**
+   * Checks a batch as {@link checkBatch} does, and whether the caller may append it. Throws PERMISSION_DENIED, and
+   * POSITION_MISMATCH where its stamp is for another incarnation.
+   */
+  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
+    const scope = namespacesFor(caller, 'append', batch.stream);
+    const { content, stamp = NO_PRODUCER, incarnation = '', firstSentAfterMs = Number.NEGATIVE_INFINITY } = batch;
+    requireIncarnation(stream, incarnation, 'producer.incarnation');
+    const body = checkBatch(content, this.limits);
+    const conditions = compileConditions(batch.conditions ?? []);
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
+    // Another node that took the batch in has looked it up there.
+    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
+    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
+  }
+
+  /** Checks events that are not to be stored, and whether the caller may append them. */
+  takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
+    const scope = namespacesFor(caller, 'append', stream);
+    const body = checkBatch(content, this.limits);
+    const { byteLength } = body.body;
+    if (body.count > 1 && byteLength > LIMITS.publishedBytes)
+      throw new FlotillaError(
+        'MESSAGE_TOO_LARGE',
+        `events: ${byteLength} bytes are more than the ${LIMITS.publishedBytes} of one call: send fewer at once`,
+      );
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), []);
+    return body;
+  }
+
+  /** Checks a batch that another node is to settle. */
+  passOn({ content, firstSentAfterMs, ...batch }: NewBatch): PassedOnBatch {
+    const packed = checkBatch(content, this.limits);
+    const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
+    return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
+  }
+
+  /** A batch that was taken in is durable. */
+  async receiptFor(stream: Stream, { count, body }: PackedBody, place: Proposed): Promise<Receipt> {
+    const { actor, firstCounter, term, index } = place;
+    const deadLetters = await stream.deadLettersOf(place);
+    this.metrics.deadLetters.inc(deadLetters.length);
+    this.metrics.eventsIn.inc(count);
+    this.metrics.bytesIn.inc(body.byteLength);
+    this.metrics.batchesIn.inc();
+    return {
+      firstId: { counter: firstCounter, actor },
+      lastId: { counter: counter(firstCounter + count - 1), actor },
+      count,
+      term,
+      logIndex: index,
+      incarnation: stream.group.incarnation,
+      deadLetters,
+    };
+  }
+
+  /** Throws SHUTTING_DOWN once the node is stopping. */
+  requireOpen(): void {
+    if (this.stopping !== undefined) throw this.stopping;
+  }
+
+  /** The node waits for the call before it ends. */
+  async track<Result>(call: Promise<Result>): Promise<Result> {
+    this.running.add(call);
+    try {
+      return await call;
+    } finally {
+      this.running.delete(call);
+    }
+  }
+
+  /** The same, of a session, which is told when the node is stopping. */
+  async trackSession(session: Stoppable & { run(): Promise<void> }): Promise<void> {
+    this.sessions.add(session);
+    try {
+      await this.track(session.run());
+    } finally {
+      this.sessions.delete(session);
+    }
+  }
+
+  /** Takes nothing in from now on. Resolves when everything that was taken in is answered. */
+  async drain(error: FlotillaError): Promise<void> {
+    this.stopping = error;
+    for (const session of this.sessions) session.stop(error);
+    await this.settled();
+  }
+
+  /** Resolves when every call that is under way now has ended. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([...this.running]);
+  }
+}

@@ -1,0 +1,313 @@
+import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
+import type { Proposed } from '../../machine/index.js';
+import type { Stream, SubmittedBatch } from '../../stream/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import { authorize } from '../auth/authorize.js';
+import { countEvents } from '../auth/rate-limits.js';
+import type { Calls } from '../routing/calls.js';
+import { PassedOnProducer } from '../routing/passed-on-sessions.js';
+import { knownStream, StreamElsewhere, type Streams, withLeader } from '../streams/streams.js';
+import type { Intake, NewBatch } from './intake.js';
+import { OwedAnswers } from './owed-answers.js';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
+
+export interface ProduceSessionOptions {
+  readonly streams: Streams;
+  readonly intake: Intake;
+  readonly metrics: Metrics;
+  readonly caller: Caller;
+  readonly call: ProducerStream;
+  readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
+  readonly onBatchFailed?: OnBatchFailed | undefined;
+}
+
+/** A producer's call goes on after a batch was refused. */
+export type OnBatchFailed = (caller: Caller, failure: FlotillaError) => void;
+
+/** Appends a batch here. One that another node has passed on bears that one's id, and goes no further. */
+export function proposed({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
+  return via === undefined ? stream.submit(batch.body, batch) : stream.proposeFor(via, batch.body, batch);
+}
+
+/** The route of batches that are passed on. */
+const ELSEWHERE = 'elsewhere';
+
+/**
+ * One producer's stream: takes batches in as they come, answers each when it is settled, and keeps at most so many open
+ * at a time.
+ *
+ * Batches keep their order. So once one was refused that might have gone in later, those behind it are refused as well:
+ * the producer opens a new stream and sends them all again. It is told so by the end of this one, as soon as every
+ * batch is answered and a leader is known that would take them.
+ */
+export class ProduceSession {
+  private readonly options: ProduceSessionOptions;
+  private openBatches = 0;
+  private openBytes = 0;
+  private readonly owed = new OwedAnswers(() => this.repeatLeader());
+  /** Each is told when one more batch is settled. */
+  private readonly waiting: (() => void)[] = [];
+  private refusal: FlotillaError | undefined;
+  /** The session at another node has refused a batch: it ends this one when it knows of a leader. */
+  private endsElsewhere = false;
+  private stream: Stream | undefined;
+  /** What it sends to streams that only other nodes have. */
+  private readonly passedOn = new Map<GroupId, PassedOnProducer>();
+  /** The leader and its term, or {@link ELSEWHERE}: on another route a batch might overtake those that are open. */
+  private route = '';
+  /** What the producer was told last of the leader and the members. */
+  private told: { readonly leader: ActorId; readonly news: string } | undefined;
+  /** Aborted when the producer turns to another stream, and at the end. */
+  private announcing = new AbortController();
+  private readonly ending = new AbortController();
+  private endWith: (error: unknown) => void = () => undefined;
+  /** Rejects when the stream is to end, and never resolves. */
+  private readonly over = new Promise<never>((_, reject) => {
+    this.endWith = reject;
+  });
+
+  constructor(options: ProduceSessionOptions) {
+    this.options = options;
+  }
+
+  /** Ends when the producer has sent its last and every batch is answered, or after {@link stop}. */
+  async run(): Promise<void> {
+    try {
+      await Promise.race([this.options.call.receive((batch) => this.onBatch(batch)), this.over]);
+      await this.allSettled();
+    } catch (error) {
+      // A message that is refused with the whole stream says nothing of the batches before it: they are answered first.
+      if (!isCancelled(error)) await this.allSettled();
+      throw error;
+    } finally {
+      this.ending.abort();
+      this.announcing.abort();
+    }
+  }
+
+  /** The node stops: what was taken in is answered, then the stream ends with `error`; nothing else was proposed. */
+  stop(error: FlotillaError): void {
+    this.refusal ??= error;
+    this.allSettled().then(() => this.endWith(error), this.endWith);
+  }
+
+  private async allSettled(): Promise<void> {
+    while (this.openBatches > 0) await this.settled();
+  }
+
+  private onBatch(numbered: NumberedBatch): Promise<void> | undefined {
+    const { requestId, batch } = numbered;
+    try {
+      if (batch instanceof FlotillaError) throw batch;
+      if (requestId === '0') throw invalidArgument('request_id: number the requests from 1 on');
+      if (this.refusal !== undefined) throw this.refusal;
+      // Before the stream is looked for: a caller must not learn whether another one exists.
+      authorize(this.options.caller, 'append', batch.stream);
+      const stream = knownStream(this.options.streams, batch.stream);
+      if (stream === undefined) return this.seek(numbered, batch.stream);
+      this.announceLeaderOf(stream);
+      if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
+      countEvents(this.options.caller, batch.content);
+      void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
+    } catch (error) {
+      return this.refused(numbered, error);
+    }
+    return this.isFull() ? this.settled() : undefined;
+  }
+
+  /** False where batches are open on another one. */
+  private takeRoute(route: string): boolean {
+    if (route !== this.route && this.openBatches > 0) return false;
+    this.route = route;
+    return true;
+  }
+
+  private async takeLater(numbered: NumberedBatch): Promise<void> {
+    await this.allSettled();
+    await this.onBatch(numbered);
+  }
+
+  /** The batches behind it wait as long, and keep their order. */
+  private async seek(numbered: NumberedBatch, name: string): Promise<void> {
+    try {
+      await this.options.streams.seek(name);
+    } catch (error) {
+      return await this.refused(numbered, error);
+    }
+    return await this.onBatch(numbered);
+  }
+
+  private refused(numbered: NumberedBatch, error: unknown): Promise<void> | undefined {
+    const { requestId, batch } = numbered;
+    const isElsewhere = error instanceof StreamElsewhere && this.options.caller.via === undefined;
+    if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
+    return this.takeRoute(ELSEWHERE) ? this.passOn(requestId, batch, error) : this.takeLater(numbered);
+  }
+
+  private async passOn(requestId: string, batch: NewBatch, stream: StreamElsewhere): Promise<void> {
+    try {
+      countEvents(this.options.caller, batch.content);
+      const producer = this.passedOn.get(stream.group) ?? (await this.beginElsewhere(stream));
+      const sent = producer.take(requestId, batch);
+      this.openBatches++;
+      await sent;
+    } catch (error) {
+      await this.fail(requestId, error);
+    }
+  }
+
+  private async beginElsewhere(stream: StreamElsewhere): Promise<PassedOnProducer> {
+    const { caller, intake, calls } = this.options;
+    const { signal } = this.ending;
+    const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
+      if (answer.kind === 'failure' && mightGoInLater(answer.failure)) {
+        this.refusal ??= behind(answer.failure);
+        this.endsElsewhere = true;
+      }
+      await this.send(answer);
+      if (answer.kind !== 'leader') this.hasSettled(0);
+    };
+    const producer = await PassedOnProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
+    this.passedOn.set(stream.group, producer);
+    void producer.ended().then((reason) => this.endWith(reason));
+    return producer;
+  }
+
+  private async append(stream: Stream, requestId: string, batch: SubmittedBatch): Promise<void> {
+    const { body } = batch;
+    this.openBatches++;
+    this.openBytes += body.body.byteLength;
+    this.owed.begin();
+    try {
+      const place = await proposed(this.options.caller, stream, batch);
+      const receipt = await this.options.intake.receiptFor(stream, body, place);
+      await this.send({ kind: 'receipt', requestId, receipt });
+    } catch (error) {
+      // The batch may hold many calls, which our client now sends again in smaller ones: it counts as one event.
+      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
+        this.options.caller.meter?.events(1 - body.count);
+      await this.fail(requestId, withLeader(error, this.options.streams, stream));
+    } finally {
+      this.hasSettled(body.body.byteLength);
+    }
+  }
+
+  private hasSettled(bytes: number): void {
+    this.openBatches--;
+    this.openBytes -= bytes;
+    this.owed.answered(this.openBatches);
+    while (this.waiting.length > 0) this.waiting.shift()?.();
+    this.endBehindRefusal();
+  }
+
+  private isFull(): boolean {
+    return this.openBatches >= LIMITS.produceStreamInFlight || this.openBytes >= LIMITS.produceStreamInFlightBytes;
+  }
+
+  /** Resolves when one more batch is settled. */
+  private settled(): Promise<void> {
+    return new Promise((resolve) => this.waiting.push(resolve));
+  }
+
+  private fail(requestId: string, error: unknown): Promise<void> | undefined {
+    if (!(error instanceof FlotillaError)) throw error;
+    if (mightGoInLater(error)) {
+      this.refusal ??= behind(error);
+      setImmediate(() => this.endBehindRefusal());
+    }
+    this.options.metrics.refusals.inc({ code: error.code });
+    return this.send({ kind: 'failure', requestId, failure: error });
+  }
+
+  /**
+   * Nothing more can come of this stream, and the producer can open another: it knows of a leader, or has to ask again
+   * because this node does not take part in its cluster yet.
+   */
+  private endBehindRefusal(): void {
+    const { refusal, stream } = this;
+    if (refusal === undefined || this.openBatches > 0 || this.endsElsewhere) return;
+    if (stream === undefined || !this.owesNewsOf(stream)) this.endWith(refusal);
+  }
+
+  /** The producer is yet to be told of a leader, and this node will be able to. */
+  private owesNewsOf(stream: Stream): boolean {
+    const { leader, members } = stream.group;
+    if (members.isOut) return false;
+    if (leader === undefined) return true;
+    return leader !== this.told?.leader && this.options.streams.leaderAddress(stream) !== undefined;
+  }
+
+  /**
+   * Tells where the stream's leader is, and which other nodes could take batches, now and whenever that changes: also
+   * when batches were refused because there was none.
+   */
+  private announceLeaderOf(stream: Stream): void {
+    if (this.stream === stream) return;
+    this.stream = stream;
+    this.announcing.abort();
+    this.announcing = new AbortController();
+    void this.announceLeaders(stream, this.announcing.signal);
+  }
+
+  private async announceLeaders(stream: Stream, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.ending.signal.aborted) {
+      // Before anything is awaited: a change meanwhile must not be missed.
+      const changed = stream.group.roleChanged(signal);
+      await this.announceLeader(stream);
+      this.endBehindRefusal();
+      await changed;
+    }
+  }
+
+  /** Only the leader that has the open batches can say that no other node would be quicker. */
+  private async repeatLeader(): Promise<void> {
+    const { stream } = this;
+    if (stream?.group.role !== 'leader' || this.route !== routeTo(stream)) return;
+    await this.announceLeader(stream, { evenIfTold: true }).catch(this.endWith);
+  }
+
+  private async announceLeader(stream: Stream, { evenIfTold = false } = {}): Promise<void> {
+    const { streams, caller } = this.options;
+    const { leader, self } = stream.group;
+    const [address, members] = [streams.leaderAddress(stream), streams.memberAddresses()];
+    const news = [leader, address, ...members].join(' ');
+    if (leader === undefined || address === undefined || (news === this.told?.news && !evenIfTold)) return;
+    this.told = { leader, news };
+    const isThisNode = leader === self && caller.via === undefined;
+    await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
+  }
+
+  /** A producer that is gone needs no answer: its stream has ended by itself. */
+  private async send(answer: ProduceAnswer): Promise<void> {
+    const { caller, onBatchFailed } = this.options;
+    if (answer.kind === 'failure' && caller.via === undefined) onBatchFailed?.(caller, answer.failure);
+    if (this.ending.signal.aborted) return;
+    try {
+      await this.options.call.answer(answer);
+    } catch (error) {
+      if (!isCancelled(error)) throw error;
+      this.ending.abort();
+    }
+  }
+}
+
+function routeTo({ group }: Stream): string {
+  return `${group.term} ${group.leader}`;
+}
+
+function isCancelled(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'CANCELLED';
+}
+
+function mightGoInLater({ retryable, code }: FlotillaError): boolean {
+  return retryable || code === 'OUTCOME_UNKNOWN';
+}
+
+/** What the batches behind a failed one are told: they were not proposed. */
+function behind(error: FlotillaError): FlotillaError {
+  if (error.retryable) return error;
+  return new FlotillaError(
+    'NOT_LEADER',
+    'an earlier batch of this stream has an unknown outcome; this one was not proposed: send it on a new stream',
+  );
+}

@@ -1,0 +1,189 @@
+import { LIMITS } from '../../base/index.js';
+import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
+import { inTurns, type Turns } from '../../stream/index.js';
+import { eventsIn, type GatheredEvents, openingStoredBatch, positionsOf, type Selection } from '../../wire/index.js';
+import type { ReadPlan, ReadSink } from './read-request.js';
+
+/** So many events are decoded between two looks at the time. */
+const EVENTS_AT_ONCE = 16;
+
+/** What a plain event takes in a message beside its texts and data, about: its id most of all. */
+const EVENT_OVERHEAD_BYTES = 64;
+
+/** The reader takes nothing now: the sender gives up its records, awaits `taken`, and goes on behind `lastCounter`. */
+export class ReaderStalled {
+  readonly taken: Promise<void>;
+
+  constructor(taken: Promise<void>) {
+    this.taken = taken;
+    // The sender may have another reason to end before it looks at this one.
+    taken.catch(() => undefined);
+  }
+}
+
+/**
+ * Collects what a reader gets into messages of a fair size. A batch that is wanted whole goes out as it is stored,
+ * where the reader takes it so; a very large one, and what a filter or a limit cuts out of one, go out as plain events.
+ * While the reader's pace is waited for, what adds rejects with {@link ReaderStalled}.
+ */
+export class ReadChunks {
+  private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
+  private readonly sink: ReadSink;
+  private readonly turns: Turns;
+  private readonly onSent: (events: number, bytes: number) => void;
+  private remaining: number;
+  private collected = nothing();
+  /** That of the event that was added last; undefined before the first. */
+  lastCounter: number | undefined;
+  private sentCounter: number | undefined;
+
+  /** Batches come in the order of the plan, and so are their events to go out. */
+  constructor(plan: ReadPlan, sink: ReadSink, turns: Turns, onSent: (events: number, bytes: number) => void) {
+    this.plan = plan;
+    this.remaining = plan.limit;
+    this.sink = sink;
+    this.turns = turns;
+    this.onSent = onSent;
+  }
+
+  get isDone(): boolean {
+    return this.remaining === 0;
+  }
+
+  get isEmpty(): boolean {
+    return this.collected.count === 0;
+  }
+
+  /** Adds what was selected of a batch. A promise where the reader's pace must be waited for. */
+  add(batch: StoredBatch, selection: Selection): Promise<void> | undefined {
+    if (selection === 'none') return undefined;
+    const whole = selection === 'all' && batch.header.count <= this.remaining;
+    const isPacked = this.plan.packed && batch.bytes.byteLength <= LIMITS.readWholeBatchBytes;
+    return whole && isPacked ? this.addBatch(batch) : this.addEvents(batch, selection);
+  }
+
+  private addBatch(batch: StoredBatch): Promise<void> | undefined {
+    const before = this.collected.batches.length === 0 ? this.deliver() : undefined;
+    if (before !== undefined) return before.then(() => this.addBatch(batch));
+    this.collected.batches.push(batch.bytes);
+    const { baseCounter, count } = batch.header;
+    this.added(count, batch.bytes.byteLength, this.plan.backwards ? baseCounter : baseCounter + count - 1);
+    return this.isFull ? this.deliver() : undefined;
+  }
+
+  /** Adds a pack of which every event is wanted; as it is, where the reader takes it so. */
+  async addPack(pack: GatheredEvents): Promise<void> {
+    if (!this.plan.packed || pack.count > this.remaining) return this.addSingly(pack.events());
+    if (this.collected.packs.length === 0) await this.deliver();
+    this.collected.packs.push(pack.bytes);
+    this.added(pack.count, pack.bytes.byteLength, pack.lastCounter);
+    if (this.isFull) await this.deliver();
+  }
+
+  /** Adds events that are all wanted, in their order; undefined is one that was passed over, which takes time, too. */
+  async addSingly(events: Iterable<Event | undefined>): Promise<void> {
+    if (this.collected.events.length === 0) await this.deliver();
+    let taken = 0;
+    for (const event of events) {
+      if (this.isDone) return;
+      if (event !== undefined) {
+        this.collected.events.push(event);
+        this.added(1, sizeOf(event), event.id.counter, EVENT_OVERHEAD_BYTES);
+      }
+      if (this.isFull) await this.deliver();
+      if (++taken % EVENTS_AT_ONCE === 0 && this.turns.isDue) await this.turns.next();
+    }
+  }
+
+  private async addEvents(batch: StoredBatch, selection: Selection): Promise<void> {
+    const reader = await inTurns(this.turns, openingStoredBatch(batch));
+    const positions = positionsOf(selection, batch.header.count);
+    const next = (this.plan.backwards ? positions.toReversed() : positions).slice(0, this.remaining);
+    await this.addSingly(eventsIn(batch, reader, next));
+  }
+
+  private added(events: number, bytes: number, lastCounter: number, overheadBytes = 0): void {
+    const { collected } = this;
+    this.remaining -= events;
+    collected.count += events;
+    collected.bytes += bytes;
+    collected.messageBytes += bytes + overheadBytes;
+    this.lastCounter = lastCounter;
+  }
+
+  private get isFull(): boolean {
+    return this.collected.messageBytes >= LIMITS.readResponseBytes;
+  }
+
+  /** Sends what has been collected; a promise where the reader's pace must be waited for. */
+  flush(): Promise<void> | undefined {
+    const { batches, packs, events, bytes, count } = this.collected;
+    if (count === 0) return undefined;
+    this.collected = nothing();
+    this.sentCounter = this.lastCounter;
+    this.onSent(count, bytes);
+    // A part has one kind of content.
+    if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
+    if (packs.length > 0) return this.sink.send({ kind: 'gathered', gathered: packs });
+    return this.sink.send({ kind: 'events', events });
+  }
+
+  /** Sends this very array, while nothing has been collected; like {@link flush}. */
+  sendWhole(events: readonly Event[], bytes: number): Promise<void> | undefined {
+    this.lastCounter = events.at(-1)?.id.counter;
+    this.sentCounter = this.lastCounter;
+    this.onSent(events.length, bytes);
+    return this.sink.send({ kind: 'events', events });
+  }
+
+  /** {@link flush}, while there are records that are held for this reader. */
+  deliver(): Promise<void> | undefined {
+    if (this.isEmpty) return undefined;
+    if (this.turns.isDue) return this.turns.next().then(() => this.deliverNow());
+    return this.deliverNow();
+  }
+
+  private deliverNow(): Promise<void> | undefined {
+    const open = this.sink.whenOpen?.();
+    if (open !== undefined) return this.deliverWhen(open);
+    const taken = this.flush();
+    return taken && whileNotStalled(taken);
+  }
+
+  /** What can't leave for long is dropped, for it consists of views of whole records: the sender reads it again. */
+  private async deliverWhen(open: Promise<void>): Promise<void> {
+    try {
+      await whileNotStalled(open);
+    } catch (error) {
+      this.remaining += this.collected.count;
+      this.lastCounter = this.sentCounter;
+      this.collected = nothing();
+      throw error;
+    }
+    await this.deliverNow();
+  }
+}
+
+/** What waits to be sent: `bytes` of data, which take `messageBytes` in a message. */
+function nothing(): {
+  readonly batches: Uint8Array[];
+  readonly packs: Uint8Array[];
+  readonly events: Event[];
+  bytes: number;
+  messageBytes: number;
+  count: number;
+} {
+  return { batches: [], packs: [], events: [], bytes: 0, messageBytes: 0, count: 0 };
+}
+
+async function whileNotStalled(taken: Promise<void>): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  const stalled = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new ReaderStalled(taken)), LIMITS.readStallMs);
+  });
+  try {
+    await Promise.race([taken, stalled]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

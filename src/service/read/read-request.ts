@@ -1,0 +1,204 @@
+import { once } from 'node:events';
+import { PassThrough } from 'node:stream';
+import { invalidArgument } from '../../base/index.js';
+import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../../event/index.js';
+import type { Heard, Stream } from '../../stream/index.js';
+import { compileFilter, type Filter, type FilterTerms, LATEST_TIMESTAMP_MS } from '../../wire/index.js';
+import type { Scope } from '../auth/authorize.js';
+import { requireIncarnation } from '../streams/streams.js';
+import type { EventBound } from './read-position.js';
+
+/**
+ * `confirmed`: up to what a majority says is the end. `local`: what this node knows of. `default`: confirmed where that
+ * can be had and matters.
+ */
+export type Consistency = 'default' | 'confirmed' | 'local';
+
+/** What a reader asks for. An empty text and 0 are as good as an absent field. */
+export interface ReadRequest {
+  /** Empty: the default one. */
+  readonly stream: string;
+  /** Refused where the stream has another. */
+  readonly incarnation?: string;
+  /** Without one: everything but the system's. */
+  readonly filter?: FilterTerms;
+  /** The name of a channel, whose filter it is instead. */
+  readonly channel?: string;
+  /** Begin behind this event, or with it: 25 digits or "counter.actor". */
+  readonly startAfter?: string;
+  readonly startAt?: string;
+  readonly endBefore?: string;
+  readonly endAt?: string;
+  /** Log times, UTC milliseconds: from `sinceMs` on, and before `untilMs`. */
+  readonly sinceMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+  /** The newest event comes first. */
+  readonly backwards?: boolean;
+  /** End after so many events. */
+  readonly limit?: number;
+  /** Begin with the last so many of the selected events. */
+  readonly last?: number;
+  /** Go on with new events after the end of the stream … */
+  readonly tail?: boolean;
+  /** … and only with these. */
+  readonly fromNow?: boolean;
+  readonly consistency?: Consistency;
+  /** In a tail that has caught up: also what is not stored. */
+  readonly nonDurable?: boolean;
+  /** In a tail that has caught up: see the part `checkpoint`. */
+  readonly checkpoints?: boolean;
+  /** Batches that are wanted whole come as they are stored. */
+  readonly packed?: boolean;
+}
+
+/** What a reader asked for, checked as far as that needs no reading. No limit, and no last so many, are Infinity. */
+export interface ReadPlan
+  extends Required<
+    Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
+  > {
+  readonly checkpoints: boolean;
+  readonly filter: Filter;
+  /** Equal only for filters that select the same. */
+  readonly filterKey: string;
+  readonly start: EventBound | undefined;
+  readonly end: EventBound | undefined;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+/** The filter, of which a reader that may not see all namespaces gets only what is among its own. */
+export function filterFor(terms: FilterTerms, scope: Scope | undefined): Pick<ReadPlan, 'filter' | 'filterKey'> {
+  const whole = compileFilter(terms);
+  const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
+  return { filter, filterKey: JSON.stringify([terms, scope?.globs]) };
+}
+
+/** Checks a request in full before anything is read. `scope`: the namespaces that the reader may see, if not all. */
+export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): ReadPlan {
+  checkCombination(request);
+  const { incarnation = '', filter = {}, backwards = false, tail = false, fromNow = false, packed = false } = request;
+  requireIncarnation(stream, incarnation);
+  if (request.channel) checkChannelName(request.channel, 'channel');
+  return {
+    ...filterFor(filter, scope),
+    start: boundOf(request.startAfter, false, 'start_after') ?? boundOf(request.startAt, true, 'start_at'),
+    end: boundOf(request.endBefore, false, 'end_before') ?? boundOf(request.endAt, true, 'end_at'),
+    sinceMs: timeOf(request.sinceMs, 'since_ms') ?? 0,
+    untilMs: timeOf(request.untilMs, 'until_ms') ?? Number.POSITIVE_INFINITY,
+    backwards,
+    limit: countOf(request.limit, 'limit'),
+    last: countOf(request.last, 'last'),
+    tail,
+    fromNow,
+    consistency: request.consistency ?? 'default',
+    nonDurable: request.nonDurable ?? false,
+    checkpoints: request.checkpoints ?? false,
+    packed,
+  };
+}
+
+/** What contradicts itself, with what the reader is told. */
+function checkCombination(request: ReadRequest): void {
+  const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0 } = request;
+  const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
+  const contradictions: readonly (readonly [holds: boolean, why: string])[] = [
+    [startAfter !== '' && startAt !== '', 'start_at: give either start_after or start_at'],
+    [endBefore !== '' && endAt !== '', 'end_at: give either end_before or end_at'],
+    [tail && endBefore !== '', 'end_before: a tail has no end; leave out one of the two'],
+    [tail && endAt !== '', 'end_at: a tail has no end; leave out one of the two'],
+    [tail && untilMs !== undefined, 'until_ms: a tail has no end; leave out one of the two'],
+    [tail && backwards, 'backwards: a tail goes forward; leave out one of the two'],
+    [backwards && last !== 0, 'last: backwards, limit says how many; use that'],
+    [channel !== '' && hasTerms(filter), 'channel: it says which events; leave out the glob and the filter'],
+    [fromNow && !tail, 'from_now: there is nothing to read from now on without tail'],
+    [nonDurable && !tail, 'non_durable: what is not stored comes only to a tail; ask for one'],
+    [fromNow && last !== 0, 'last: nothing comes before from_now; leave out one of the two'],
+  ];
+  const met = contradictions.find(([holds]) => holds);
+  if (met !== undefined) throw invalidArgument(met[1]);
+}
+
+function hasTerms({ globs = [], exclude = [], types = [], where = [], ignoreCase = false }: FilterTerms): boolean {
+  return ignoreCase || [globs, exclude, types, where].some(({ length }) => length > 0);
+}
+
+function boundOf(id: string | undefined, included: boolean, field: string): EventBound | undefined {
+  return id === undefined || id === '' ? undefined : { id: parseEventId(id, field), included, field };
+}
+
+function timeOf(timeMs: number | undefined, field: string): number | undefined {
+  return timeMs === undefined ? undefined : checkedTime(timeMs, field);
+}
+
+/** Throws INVALID_ARGUMENT where it is no time of an event, UTC milliseconds. */
+export function checkedTime(timeMs: number, field: string): number {
+  if (timeMs >= 0 && timeMs <= LATEST_TIMESTAMP_MS) return timeMs;
+  throw invalidArgument(`${field}: ${timeMs} is no time; it must be from 0 to ${LATEST_TIMESTAMP_MS} milliseconds`);
+}
+
+/** 0 and none are infinity. Throws INVALID_ARGUMENT. */
+export function countOf(count: number | undefined, field: string): number {
+  if (count === undefined) return Number.POSITIVE_INFINITY;
+  if (count < 0) throw invalidArgument(`${field}: ${count} is negative; 0 means no limit`);
+  return count === 0 ? Number.POSITIVE_INFINITY : count;
+}
+
+/** What a reader gets, in this order: `started` first, and `caught-up` once, only in a tail. */
+export type ReadPart =
+  | ReadStarted
+  | { readonly kind: 'events'; readonly events: readonly Event[] }
+  /** Whole batches as they are stored, see `readBatch`; only where a reader takes them so. */
+  | { readonly kind: 'batches'; readonly batches: readonly Uint8Array[] }
+  /** Events of many batches, see `GatheredEvents`; only where a reader takes batches as they are stored. */
+  | { readonly kind: 'gathered'; readonly gathered: readonly Uint8Array[] }
+  | { readonly kind: 'caught-up' }
+  /** All that is selected up to this event has been sent, and a read may go on behind it; where it is asked for. */
+  | { readonly kind: 'checkpoint'; readonly id: EventId }
+  /** In a tail that has caught up; only where it is asked for. */
+  | ({ readonly kind: 'non-durable' } & Heard);
+
+/** What a read stands on. */
+export interface ReadStarted {
+  readonly kind: 'started';
+  readonly incarnation: string;
+  /** The last event that was committed when the read began; undefined where there was none. */
+  readonly endId: EventId | undefined;
+  /** Whether a majority confirmed that end. */
+  readonly confirmed: boolean;
+}
+
+/** The reader, which takes at its own pace. */
+export interface Sink<Part> {
+  /** A promise where the next part has to wait. Rejects with CANCELLED when the reader is gone. */
+  send(part: Part): Promise<void> | undefined;
+  /** A promise where nothing can leave for now: whatever is sent even so waits, and what it consists of with it. */
+  whenOpen?(): Promise<void> | undefined;
+}
+
+export type ReadSink = Sink<ReadPart>;
+/**
+ * Turns what is handed to a sink into something to iterate; the next part is made while one is being looked at. Leaving
+ * the loop aborts the signal that `run` is given, and waits for its end.
+ */
+export async function* pulled<Part>(
+  run: (sink: Sink<Part>, signal: AbortSignal) => Promise<void>,
+  signal?: AbortSignal,
+): AsyncGenerator<Part, void, void> {
+  const left = new AbortController();
+  const ended = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal]);
+  const parts = new PassThrough({ objectMode: true, highWaterMark: 1 });
+  const sink: Sink<Part> = {
+    send: (part) =>
+      parts.write(part) ? undefined : once(parts, 'drain', { signal: left.signal }).then(() => undefined),
+  };
+  // What was sent before a failure comes before it.
+  const running = run(sink, ended).finally(() => parts.end());
+  running.catch(() => undefined);
+  try {
+    yield* parts;
+    await running;
+  } finally {
+    left.abort();
+    await running.catch(() => undefined);
+  }
+}

@@ -1,0 +1,303 @@
+import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
+import type { Event, EventId } from '../../event/index.js';
+import { hasRetention } from '../../machine/stream/index.js';
+import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../../stream/index.js';
+import type { GatheredEvents, LogRecord } from '../../wire/index.js';
+import { ReadChunks, ReaderStalled } from './read-chunks.js';
+import { type CommittedEnd, committedEnd, keptFrom, lastCounterAt, locate, removed } from './read-position.js';
+import { backwardRecords, batchesIn, type ReadRange, resolveRange, selecting } from './read-range.js';
+import type { ReadPlan, ReadSink } from './read-request.js';
+import type { Reader } from './reading.js';
+import type { FanOut, SharedTails } from './shared-tails.js';
+
+/** Sends what a plan asks for, at the reader's pace; each reader has a cursor of its own. */
+export class ReadSession {
+  private readonly stream: Stream;
+  private readonly plan: ReadPlan;
+  private readonly sink: ReadSink;
+  private readonly reader: Reader;
+  private readonly tails: SharedTails;
+  private readonly chunks: ReadChunks;
+  private readonly matching: GlobReads;
+  /** The record of the first event that was not sent. */
+  private at = logIndex(0);
+  /** The counter of the last checkpoint that was sent. */
+  private checkpoint = 0;
+  /** Bytes of batches since the last look at the time. */
+  private worked = 0;
+
+  constructor(options: {
+    stream: Stream;
+    plan: ReadPlan;
+    sink: ReadSink;
+    reader: Reader;
+    tails: SharedTails;
+    onSent: (events: number, bytes: number) => void;
+  }) {
+    const { stream, plan, sink, reader, tails, onSent } = options;
+    this.stream = stream;
+    this.plan = plan;
+    this.sink = sink;
+    this.reader = reader;
+    this.tails = tails;
+    this.matching = stream.byNamespace(reader).matching(plan.filter.namespaces, () => reader.mayLookAhead);
+    this.chunks = new ReadChunks(plan, sink, reader, onSent);
+  }
+
+  async run(): Promise<void> {
+    const { plan, stream, reader, chunks } = this;
+    if (reader.isDue) await reader.next();
+    const end = await this.findEnd();
+    if (reader.isDue) await reader.next();
+    const range = await resolveRange(stream, plan, end.index, reader);
+    await this.sink.send({
+      kind: 'started',
+      incarnation: stream.group.incarnation,
+      endId: await this.endId(end.index),
+      confirmed: end.confirmed,
+    });
+    try {
+      await this.send(range);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      // What stands before damage is served.
+      if (error.code === 'DATA_LOSS') await chunks.flush();
+      // The log speaks of records; the reader needs the event that it can go on with.
+      throw error.code === 'POSITION_REMOVED' ? await removed(stream, 'the next event') : error;
+    }
+  }
+
+  private async send(range: ReadRange): Promise<void> {
+    const { plan } = this;
+    if (plan.backwards) return await this.sendBackwards(range);
+    const next = await this.reader.catchUp(() => this.sendThrough(range, range.first, range.last));
+    if (!plan.tail || this.chunks.isDone) return;
+    const follow = async (listener?: Listener): Promise<void> => {
+      await this.sink.send({ kind: 'caught-up' });
+      const run = (fanOut?: FanOut): Promise<void> => this.follow(range, next, listener, fanOut);
+      const canShare = !plan.packed && plan.sinceMs === 0 && plan.limit === Number.POSITIVE_INFINITY;
+      await (canShare ? this.tails.with(this.stream, plan.filterKey, plan.filter, run) : run());
+    };
+    await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
+  }
+
+  /** The end of the stream as of now, confirmed with a majority where that was asked for or can be had. */
+  private async findEnd(): Promise<CommittedEnd> {
+    const { plan, stream } = this;
+    if (await this.isLocalEnough()) return { index: stream.group.commitIndex, confirmed: false };
+    if (plan.consistency === 'confirmed') return { index: await stream.group.confirmReadIndex(), confirmed: true };
+    return await committedEnd(stream);
+  }
+
+  /**
+   * A tail has no end to be certain of. Only where it begins after an event that is not here yet, this node may be
+   * behind; and one that leaves out what there is, or most of it, has to know that.
+   */
+  private async isLocalEnough(): Promise<boolean> {
+    const { consistency, tail, fromNow, last, start } = this.plan;
+    if (consistency !== 'default') return consistency === 'local';
+    if (!tail || fromNow || last !== Number.POSITIVE_INFINITY) return false;
+    return start === undefined || start.id.counter <= (await lastCounterAt(this.stream, this.stream.group.commitIndex));
+  }
+
+  private async endId(end: LogIndex): Promise<EventId | undefined> {
+    const last = await lastCounterAt(this.stream, end);
+    const event = last === 0 ? undefined : await locate(this.stream, last);
+    return event?.id;
+  }
+
+  /** Sends what is committed, from record `first` through `last`; returns the index after the last one sent. */
+  private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
+    let next = first;
+    while (next <= last && !this.chunks.isDone) {
+      this.reader.requireThere();
+      if (this.reader.isDue) await this.reader.next();
+      const rest = this.restOf(range);
+      next = await keptFrom(this.stream, next, rest.afterCounter);
+      if (next > last) break;
+      const shared = fanOut?.isWorthwhile === true ? await this.sendShared(rest, next, fanOut) : undefined;
+      next = shared ?? (await this.untilStalled(() => this.sendSome(rest, next, last)));
+    }
+    return next;
+  }
+
+  /** One step with other tails; returns the index to go on from, or undefined where there is no such step. */
+  private async sendShared(range: ReadRange, from: LogIndex, fanOut: FanOut): Promise<LogIndex | undefined> {
+    const step = await fanOut.stepFrom(from, this.reader);
+    await this.tails.turn();
+    if (this.reader.isDue) await this.reader.next();
+    if (step === undefined) return undefined;
+    const { events, bytes, next } = step;
+    const [first] = events;
+    if (first === undefined) return next;
+    if (first.id.counter <= range.afterCounter) return undefined;
+    // Neither is awaited here: a reader that stalls would keep the step in memory.
+    return this.sink.whenOpen?.()?.then(() => from) ?? this.chunks.sendWhole(events, bytes)?.then(() => next) ?? next;
+  }
+
+  /** One step; returns the index to go on from. */
+  private async sendSome(range: ReadRange, next: LogIndex, last: LogIndex): Promise<LogIndex> {
+    this.at = next;
+    const found = await this.matching.next(next, last);
+    this.reader.hold(bytesOf(found));
+    if (found.kind === 'records') for (const record of found.records) await this.sendRecord(range, record);
+    else if (found.ordered) for (const pack of found.gathered) await this.sendPacks(range, [pack]);
+    else await this.sendPacks(range, found.gathered);
+    return advanced(next, logIndex(found.through + 1), 'a read');
+  }
+
+  /**
+   * Runs a step that sends records, and all that it has found: what would wait for the next step would keep them in
+   * memory. A reader that stalls gives them up, and goes on with the one at which it was.
+   */
+  private async untilStalled(step: () => Promise<LogIndex>): Promise<LogIndex> {
+    try {
+      return await this.reader.withRecords(async () => {
+        const next = await step();
+        await this.chunks.deliver();
+        return next;
+      });
+    } catch (error) {
+      if (!(error instanceof ReaderStalled)) throw error;
+      await this.matching.forget();
+      await error.taken;
+      return this.at;
+    }
+  }
+
+  /** What is still to be sent of a range. */
+  private restOf(range: ReadRange): ReadRange {
+    const { lastCounter } = this.chunks;
+    if (lastCounter === undefined) return range;
+    return this.plan.backwards
+      ? { ...range, beforeCounter: Math.min(range.beforeCounter, lastCounter) }
+      : { ...range, afterCounter: Math.max(range.afterCounter, lastCounter) };
+  }
+
+  private async sendBackwards(range: ReadRange): Promise<void> {
+    for (let { last } = range; last >= range.first; )
+      last = await this.untilStalled(() => this.sendSomeBackwards({ ...this.restOf(range), last }));
+  }
+
+  /** Goes through to the end of the read, which is before its first record. */
+  private async sendSomeBackwards(range: ReadRange): Promise<LogIndex> {
+    for await (const record of backwardRecords(this.stream, range, this.reader)) {
+      this.reader.hold(Math.max(LIMITS.readChunkBytes, record.bytes.byteLength));
+      // What retention has removed meanwhile is not there any more: the read ends where the stream begins by now.
+      const { firstCounter } = this.stream.first;
+      await this.sendRecord({ ...range, afterCounter: Math.max(range.afterCounter, firstCounter - 1) }, record);
+      if (this.chunks.isDone) break;
+    }
+    return logIndex(range.first - 1);
+  }
+
+  private async follow(range: ReadRange, first: LogIndex, listener?: Listener, fanOut?: FanOut): Promise<void> {
+    const { plan, stream, reader } = this;
+    let next = first;
+    while (!this.chunks.isDone) {
+      const stored =
+        plan.consistency === 'local'
+          ? stream.group.waitCommitted(next, reader.signal)
+          : stream.arrivals.reached(next, reader.signal);
+      if (plan.checkpoints && hasRetention(stream.state.settings)) {
+        const last = logIndex(next - 1);
+        // The last record may be one of retention that has yet to take effect, and no further one may come.
+        await Promise.race([stored, stream.group.state.reached(last)]);
+        await this.sendCheckpoint(range, last);
+      }
+      if (listener !== undefined) await this.listen(listener, stored);
+      await stored;
+      const behind = await this.sendThrough(range, next, stream.group.commitIndex, fanOut);
+      if (!this.chunks.isDone) next = advanced(next, behind, 'a tail');
+    }
+  }
+
+  /**
+   * A tail that selects few events could not go on elsewhere once retention has removed the last of them. So it hears
+   * how far it has come, whenever what it knows lies in the older half of what is kept.
+   */
+  private async sendCheckpoint(range: ReadRange, last: LogIndex): Promise<void> {
+    const { stream } = this;
+    const { group } = stream;
+    const known = Math.max(this.restOf(range).afterCounter, this.checkpoint);
+    const middle = (stream.first.firstCounter + stream.state.nextCounter) / 2 - 1;
+    if (known >= middle || last < group.begin.index) return;
+    const passed = await lastCounterAt(stream, last);
+    if (passed <= known) return;
+    this.checkpoint = passed;
+    // Any actor will do for the last event that was removed.
+    const id = (await locate(stream, passed))?.id ?? { counter: passed, actor: group.self };
+    await this.sink.send({ kind: 'checkpoint', id });
+  }
+
+  /** What is not stored goes out until there is something that is. */
+  private async listen(listener: Listener, stored: Promise<void>): Promise<void> {
+    const { sink } = this;
+    for await (const heard of listener.until(stored, () => sink.whenOpen?.()))
+      await sink.send({ kind: 'non-durable', ...heard });
+  }
+
+  /** Where the events of packs may lie among each other's, or are asked about one by one, they go out so. */
+  private async sendPacks(range: ReadRange, packs: readonly GatheredEvents[]): Promise<void> {
+    const [pack] = packs;
+    const { condition } = range.filter;
+    if (condition !== undefined) {
+      const wanted: (Event | undefined)[] = [];
+      for (const event of eventsOfPacks(range, packs))
+        wanted.push(event !== undefined && (await inTurns(this.reader, condition(event))) ? event : undefined);
+      return await this.chunks.addSingly(wanted);
+    }
+    if (
+      pack !== undefined &&
+      packs.length === 1 &&
+      pack.firstCounter > range.afterCounter &&
+      pack.lastCounter < range.beforeCounter
+    ) {
+      return await this.chunks.addPack(pack);
+    }
+    await this.chunks.addSingly(eventsOfPacks(range, packs));
+  }
+
+  private async sendRecord(range: ReadRange, record: LogRecord): Promise<void> {
+    if (this.chunks.isEmpty) this.at = record.index;
+    const batches = batchesIn(range, record);
+    if (this.plan.backwards) batches.reverse();
+    for (const batch of batches) {
+      if (this.chunks.isDone) return;
+      this.worked += batch.bytes.byteLength;
+      if (this.worked >= BYTES_AT_ONCE) {
+        this.worked = 0;
+        if (this.reader.isDue) await this.reader.next();
+      }
+      const selected = inTurns(this.reader, selecting(range, batch));
+      const selection = selected instanceof Promise ? await selected : selected;
+      const pending = this.chunks.add(batch, selection);
+      if (pending !== undefined) await pending;
+    }
+  }
+}
+
+/** So much of a log is selected from between two looks at the time; the worst glob takes a millisecond for it. */
+const BYTES_AT_ONCE = 8 * 1024;
+
+function bytesOf(found: LogMatches): number {
+  const parts = found.kind === 'records' ? found.records : found.gathered;
+  return parts.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+}
+
+/** The events of a range out of several packs, by their counters; undefined for an event outside of it. */
+function* eventsOfPacks(range: ReadRange, packs: readonly GatheredEvents[]): Generator<Event | undefined, void, void> {
+  const heads = new MinHeap<{ readonly event: Event; readonly rest: Iterator<Event> }>(
+    (left, right) => left.event.id.counter - right.event.id.counter,
+  );
+  const push = (rest: Iterator<Event>): void => {
+    const { value: event, done } = rest.next();
+    if (done !== true) heads.push({ event, rest });
+  };
+  for (const pack of packs) push(pack.events());
+  for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+    const { id } = head.event;
+    yield id.counter > range.afterCounter && id.counter < range.beforeCounter ? head.event : undefined;
+    push(head.rest);
+  }
+}

@@ -1,0 +1,137 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { ReadTurns, type Turns } from '../../stream/index.js';
+
+const clock = {
+  nowMs: () => performance.now(),
+  soon: (run: () => void) => setImmediate(run),
+};
+
+/** What many share, such as memory: each takes what it needs, and gives it back. */
+export interface Allowance {
+  /**
+   * Undefined where it was there at once. Rejects with TOO_MANY_REQUESTS where it is waited for in vain, and with
+   * CANCELLED when `signal` is aborted first.
+   */
+  take(amount: number, signal?: AbortSignal): Promise<void> | undefined;
+  /** It turned out to be so much more. */
+  takeMore(amount: number): void;
+  give(amount: number): void;
+}
+
+/** `refusal`: what those are told that waited in vain. */
+export type NewAllowance = (options: { readonly amount: number; readonly refusal: string }) => Allowance;
+
+/** What all readers of a node share: its time, and the memory for what they go through. */
+export class Reading {
+  readonly turns = new ReadTurns(clock);
+  /** Bytes of log records. */
+  readonly records: Allowance;
+  /** Lists of namespaces and traces that are being made. */
+  readonly lists: Allowance;
+  /** Readers that go through what was there when they began. */
+  catchingUp = 0;
+  private open = 0;
+
+  constructor(newAllowance: NewAllowance) {
+    this.records = newAllowance({
+      amount: LIMITS.readRecordsBytes,
+      refusal: 'the reads of this node hold all the memory that there is for them: use another node, or try again',
+    });
+    this.lists = newAllowance({
+      amount: LIMITS.namespaceLists,
+      refusal: `this node makes ${LIMITS.namespaceLists} lists or traces already: use another node, or try again`,
+    });
+  }
+
+  /** Runs one read, unless there are too many. */
+  async admit<Result>(read: () => Promise<Result>): Promise<Result> {
+    this.enter();
+    try {
+      return await read();
+    } finally {
+      this.leave();
+    }
+  }
+
+  /** One read more, until it leaves. Throws TOO_MANY_REQUESTS where there are too many. */
+  enter(): void {
+    if (this.open >= LIMITS.openReads) {
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        `this node has ${LIMITS.openReads} reads open, which is as many as it takes: end some, or use another node`,
+      );
+    }
+    this.open++;
+  }
+
+  leave(): void {
+    this.open--;
+  }
+}
+
+/** One reader, and what it takes of the node: its work ends where `signal` is aborted. */
+export class Reader implements Turns {
+  readonly signal: AbortSignal;
+  private readonly reading: Reading;
+  /** Its part of the memory for records. */
+  private heldBytes = 0;
+  private isCatchingUp = false;
+
+  constructor(reading: Reading, signal: AbortSignal) {
+    this.reading = reading;
+    this.signal = signal;
+  }
+
+  get isDue(): boolean {
+    return this.reading.turns.isDue;
+  }
+
+  async next(): Promise<void> {
+    await this.reading.turns.next();
+    this.requireThere();
+  }
+
+  requireThere(): void {
+    if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader is gone');
+  }
+
+  /**
+   * What is read ahead lies outside of the memory for records, and its files are read by the threads that sync the log:
+   * thousands of readers would keep every producer waiting.
+   */
+  get mayLookAhead(): boolean {
+    return this.isCatchingUp && this.reading.catchingUp <= LIMITS.readersLookingAhead;
+  }
+
+  /** Runs the part of a read that goes through what is there already. */
+  async catchUp<Result>(read: () => Promise<Result>): Promise<Result> {
+    this.isCatchingUp = true;
+    this.reading.catchingUp++;
+    try {
+      return await read();
+    } finally {
+      this.isCatchingUp = false;
+      this.reading.catchingUp--;
+    }
+  }
+
+  /** Runs one read of records with as much memory as it may need; {@link hold} says what it did. */
+  async withRecords<Result>(read: () => Promise<Result>): Promise<Result> {
+    // Only where it has to be waited for.
+    const pending = this.reading.records.take(LIMITS.readReservationBytes, this.signal);
+    if (pending !== undefined) await pending;
+    this.heldBytes = LIMITS.readReservationBytes;
+    try {
+      return await read();
+    } finally {
+      this.hold(0);
+    }
+  }
+
+  /** The records turned out to be so large. */
+  hold(bytes: number): void {
+    if (bytes > this.heldBytes) this.reading.records.takeMore(bytes - this.heldBytes);
+    else this.reading.records.give(this.heldBytes - bytes);
+    this.heldBytes = bytes;
+  }
+}

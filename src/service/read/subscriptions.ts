@@ -1,0 +1,65 @@
+import type { Caller } from '../../base/index.js';
+import type { MemberStream } from '../consumers/group-member.js';
+import type { JoinRequest } from '../consumers/member-messages.js';
+import type { Sending } from '../routing/stream-calls.js';
+import type { ReadPart, ReadRequest } from './read-request.js';
+
+/** What somebody follows. */
+export interface Subscribed {
+  /** Empty: the default one. */
+  readonly stream: string;
+  readonly channel?: string;
+  readonly group?: string;
+}
+
+/** Hears of each subscription at the node to which its caller has come; returns what hears of its end. */
+export type OnSubscribed = (caller: Caller, to: Subscribed) => () => void;
+
+/** Tells of the tails among the reads, from when they are let in. */
+export function tellingOfTails(
+  onSubscribed: OnSubscribed,
+  read: Sending<ReadRequest, ReadPart>,
+): Sending<ReadRequest, ReadPart> {
+  return async (caller, request, sink, signal) => {
+    const { stream, channel, tail } = request;
+    if (tail !== true) return await read(caller, request, sink, signal);
+    let onEnd = (): void => undefined;
+    const send = (part: ReadPart): Promise<void> | undefined => {
+      if (part.kind === 'started') onEnd = onSubscribed(caller, { stream, ...(channel && { channel }) });
+      return sink.send(part);
+    };
+    try {
+      await read(caller, request, { send, whenOpen: () => sink.whenOpen?.() }, signal);
+    } finally {
+      onEnd();
+    }
+  };
+}
+
+/** Tells of a member of a group, from when it has joined. */
+export async function tellingOfMember(
+  onSubscribed: OnSubscribed,
+  caller: Caller,
+  call: MemberStream,
+  run: (call: MemberStream) => Promise<void>,
+): Promise<void> {
+  let join: JoinRequest | undefined;
+  let onEnd = (): void => undefined;
+  const told: MemberStream = {
+    address: call.address,
+    receive: (onRequest) =>
+      call.receive((request) => {
+        join ??= request.join;
+        return onRequest(request);
+      }),
+    answer: (answer) => {
+      if (answer.kind === 'joined' && join !== undefined) onEnd = onSubscribed(caller, join);
+      return call.answer(answer);
+    },
+  };
+  try {
+    await run(told);
+  } finally {
+    onEnd();
+  }
+}

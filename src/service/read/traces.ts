@@ -1,0 +1,193 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  type Caller,
+  type ErrorCode,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  type LogIndex,
+} from '../../base/index.js';
+import { type Event, formatEventId } from '../../event/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import { namespacesFor, type Scope } from '../auth/authorize.js';
+import type { Calls } from '../routing/calls.js';
+import type { Listing } from '../routing/stream-calls.js';
+import { getEvent, readEvent } from '../streams/events.js';
+import { findStream, pointingAtLeader, type Streams } from '../streams/streams.js';
+import { committedEnd, removed } from './read-position.js';
+import { Reader, type Reading } from './reading.js';
+
+/** The fields are those of the call: proto/flotilla/v1/trace_service.proto. */
+export type TraceRequest = Pick<proto.TraceRequest, 'stream' | 'id'> & Partial<proto.TraceRequest>;
+
+/** An event of a trace, without its data. */
+export interface TracedEvent extends Pick<Event, 'id' | 'parentId' | 'namespace' | 'type' | 'timestampMs'> {
+  /** Steps from the event that was asked for, which has 0. */
+  readonly depth: number;
+}
+
+/** Some events of a trace. `truncated`: there are more, which do not come. */
+export interface TracePart {
+  readonly events: readonly TracedEvent[];
+  readonly truncated: boolean;
+}
+
+/** What events caused, and what caused them. */
+export class TraceUseCases {
+  /** An event, and behind it what it caused, in the order of the stream; or what caused it, step by step. */
+  readonly trace: Listing<TraceRequest, TracePart>;
+  private readonly streams: Streams;
+  private readonly reading: Reading;
+
+  constructor(streams: Streams, reading: Reading, { anywhere }: Pick<Calls, 'anywhere'>) {
+    this.streams = streams;
+    this.reading = reading;
+    this.trace = anywhere.listing('traces.trace', (...call) => this.traceHere(...call));
+  }
+
+  private async *traceHere(
+    caller: Caller,
+    request: TraceRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<TracePart, void, undefined> {
+    const scope = namespacesFor(caller, 'read', request.stream);
+    const { reading, streams } = this;
+    reading.enter();
+    try {
+      const stream = await findStream(streams, request.stream);
+      const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
+      const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
+      const reader = new Reader(reading, signal);
+      const { index: through } = await committedEnd(stream);
+      const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
+      const trace = { event, maxDepth, stream, reader, scope };
+      const pages = request.up === true ? upwards(trace) : downwards(trace, through);
+      const parts = asOneList(limited(pages, limit), reading, signal);
+      yield* scope === undefined ? parts : inTimeSteps(parts);
+    } finally {
+      reading.leave();
+    }
+  }
+}
+
+/** Only so many traces and lists are made at a time. */
+async function* asOneList(
+  parts: AsyncIterable<TracePart>,
+  { lists }: Reading,
+  signal: AbortSignal,
+): AsyncGenerator<TracePart, void, undefined> {
+  await lists.take(1, signal);
+  try {
+    yield* parts;
+  } finally {
+    lists.give(1);
+  }
+}
+
+interface Trace {
+  readonly event: Event;
+  readonly maxDepth: number;
+  readonly stream: Stream;
+  readonly reader: Reader;
+  /** A trace ends at an event that the caller may not see, as at one that is not there. */
+  readonly scope: Scope | undefined;
+}
+
+async function* downwards(
+  { event, maxDepth, stream, reader, scope }: Trace,
+  through: LogIndex,
+): AsyncGenerator<readonly TracedEvent[], void, undefined> {
+  yield [tracedOf(event, 0)];
+  const { id } = event;
+  try {
+    const index = await stream.group.indexOfCounter(id.counter);
+    if (index !== undefined) return yield* stream.descendants({ id, index, maxDepth, within: scope }, through, reader);
+  } catch (error) {
+    if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED')) throw error;
+  }
+  // All that it caused comes behind it: where the begin has overtaken the search, the event is gone, too.
+  throw await removed(stream, `id: event ${formatEventId(id)}`);
+}
+
+/** Failures by which the way up ends: the existence of parents was never checked, and some are removed. */
+const NO_PARENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['NOT_FOUND', 'POSITION_REMOVED', 'POSITION_MISMATCH']);
+
+async function* upwards({
+  event,
+  maxDepth,
+  stream,
+  reader,
+  scope,
+}: Trace): AsyncGenerator<readonly TracedEvent[], void, undefined> {
+  let next: Event | undefined = event;
+  for (let depth = 0; next !== undefined && depth <= maxDepth; depth++) {
+    if (scope?.matches(next.namespace) === false) return;
+    yield [tracedOf(next, depth)];
+    next = await causeOf(next, stream, reader);
+  }
+}
+
+async function causeOf({ id, parentId }: Event, stream: Stream, reader: Reader): Promise<Event | undefined> {
+  // Nothing is caused by what came later, whatever its producer says: so the way up ends.
+  if (parentId === undefined || parentId.counter >= id.counter) return undefined;
+  try {
+    return await readEvent(parentId, stream, reader);
+  } catch (error) {
+    if (error instanceof FlotillaError && NO_PARENT.has(error.code)) return undefined;
+    throw error;
+  }
+}
+
+async function* limited(
+  pages: AsyncIterable<readonly TracedEvent[]>,
+  limit: number,
+): AsyncGenerator<TracePart, void, undefined> {
+  let eventsLeft = limit;
+  let textLeft = LIMITS.tracedTextLength;
+  for await (const page of pages) {
+    const end = page.findIndex(({ namespace, type = '' }) => {
+      eventsLeft--;
+      textLeft -= namespace.length + type.length;
+      return eventsLeft < 0 || textLeft < 0;
+    });
+    const truncated = end !== -1;
+    yield { events: truncated ? page.slice(0, end) : page, truncated };
+    if (truncated) return;
+  }
+}
+
+/** What an event of a trace takes beside its texts, about. */
+const TRACED_EVENT_BYTES = 64;
+
+/**
+ * A trace takes longer where it passes events that its caller may not see. So parts are held back, and leave after a
+ * whole number of equal steps of time (bucketing: Köpf and Dürmuth 2009).
+ */
+async function* inTimeSteps(parts: AsyncIterable<TracePart>): AsyncGenerator<TracePart, void, undefined> {
+  const held: TracePart[] = [];
+  let bytes = 0;
+  let beganMs = performance.now();
+  const stepEnded = (): Promise<void> =>
+    sleep(LIMITS.traceStepMs - ((performance.now() - beganMs) % LIMITS.traceStepMs));
+  for await (const part of parts) {
+    held.push(part);
+    for (const { namespace, type = '' } of part.events) bytes += TRACED_EVENT_BYTES + namespace.length + type.length;
+    if (bytes < LIMITS.heldTraceBytes) continue;
+    await stepEnded();
+    yield* held.splice(0);
+    [bytes, beganMs] = [0, performance.now()];
+  }
+  await stepEnded();
+  yield* held;
+}
+
+/** Without the data, which may be large: they are views of what was read. */
+function tracedOf({ id, parentId, namespace, type, timestampMs }: Event, depth: number): TracedEvent {
+  return { id, parentId, namespace, type, timestampMs, depth };
+}
+
+function countOf(count: number | undefined, field: string): number {
+  if (count === undefined || count >= 0) return count ?? 0;
+  throw invalidArgument(`${field}: ${count} is negative; 0 means no limit`);
+}

@@ -1,0 +1,337 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Caller } from '../../base/index.js';
+import {
+  type ActorId,
+  FlotillaError,
+  type GroupId,
+  invalidArgument,
+  LIMITS,
+  logIndex,
+  type Member,
+  messageOf,
+  sameSeat,
+} from '../../base/index.js';
+import type { Cluster } from '../../cluster/index.js';
+import { checkStreamName } from '../../event/index.js';
+import {
+  type CatalogueEntry,
+  type ClusterState,
+  isHeldBy,
+  type Placement,
+  type RestoredStream,
+  streamOf,
+} from '../../machine/cluster/index.js';
+import {
+  checkSettingsChanges,
+  checkValidationChanges,
+  type InitialSettings,
+  NO_BOUND,
+} from '../../machine/stream/index.js';
+import type { ClusterView } from '../cluster/cluster.js';
+import { DiskUsage } from '../cluster/disk-usage.js';
+import { requireCluster } from '../cluster/members.js';
+import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
+
+/** A stream, by the catalogue of the cluster. */
+export interface StreamSummary {
+  readonly name: string;
+  /** 32 hexadecimal digits. */
+  readonly incarnation: string;
+  /** The nodes that have it. */
+  readonly actorIds: readonly number[];
+}
+
+/** A stream that is to be made. */
+export interface CreateStreamRequest {
+  readonly stream: string;
+  /** 0 or absent: 3. */
+  readonly replicas?: number;
+  readonly settings?: InitialSettings;
+}
+
+/** A stream that a node is to fill with a copy of another one. */
+interface RestoreRequest extends Pick<CreateStreamRequest, 'stream' | 'replicas'> {
+  readonly restoredBy: ActorId;
+}
+
+interface DeleteRequest {
+  readonly stream: string;
+}
+
+/** Of a deleted stream: the members that may have a replica, and how many replicas it was to have. */
+interface Remains {
+  readonly holders: readonly ActorId[];
+  readonly replicas: number;
+  /** Some of these came later, and may not vote yet. */
+  readonly mayLackVoters: boolean;
+}
+
+/** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
+export class Catalogue {
+  /** Rejects with NOT_FOUND where the stream is not being restored any more. */
+  readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
+  /** Answers with the incarnation. */
+  private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
+  private readonly deleteAtLeader: LeaderCall<DeleteRequest, Remains>;
+  private readonly countVoters: LeaderCall<DeleteRequest, number>;
+  private readonly catchUp: LeaderCall<NodeRequest, void>;
+  private readonly takesEvents: LeaderCall<NodeRequest, void>;
+  private readonly diskUsage: DiskUsage;
+  private readonly streams: Streams;
+  private readonly view: () => ClusterView;
+
+  constructor(streams: Streams, leader: LeaderCalls, view: () => ClusterView) {
+    this.streams = streams;
+    this.view = view;
+    this.diskUsage = new DiskUsage(view, leader);
+    const find = async (): Promise<Cluster> => this.cluster;
+    this.createAtLeader = leader.defineOn(find, {
+      name: 'streams.create',
+      action: 'manage',
+      run: (cluster, request) => this.createHere(cluster, request),
+    });
+    this.endRestore = leader.defineOn(find, {
+      name: 'streams.endRestore',
+      action: 'admin',
+      run: (cluster, { group, isWhole }) => cluster.endRestore({ group, isWhole }),
+    });
+    this.takesEvents = leader.defineAt(() => this.cluster, {
+      name: 'streams.takesEvents',
+      action: 'manage',
+      isRead: true,
+      run: (request) => this.takesEventsHere(request),
+    });
+    this.catchUp = leader.defineAt(() => this.cluster, {
+      name: 'streams.catchUp',
+      action: 'manage',
+      isRead: true,
+      run: () => view().catchUp(),
+    });
+    this.countVoters = leader.define({
+      name: 'streams.countVoters',
+      action: 'manage',
+      isRead: true,
+      run: async ({ group }) => {
+        await group.confirmReadIndex();
+        const { voters, outgoing } = group.members.committed;
+        return outgoing.length === 0 ? voters.length : Math.min(voters.length, outgoing.length);
+      },
+    });
+    this.deleteAtLeader = leader.defineOn(find, {
+      name: 'streams.delete',
+      action: 'manage',
+      run: (cluster, request) => this.deleteHere(cluster, request),
+    });
+  }
+
+  /** Resolves when the stream takes events. */
+  async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
+    await this.createAtLeader(caller, request);
+    const { stream } = request;
+    const untilMs = performance.now() + LIMITS.streamCreationMs;
+    for (;;) {
+      try {
+        const entry = this.entryNamed(stream);
+        await this.takesEvents(caller, { stream, actor: this.holderOf(entry) });
+        return this.summaryOf(entry);
+      } catch (cause) {
+        // Its replicas are being made, or have no leader yet.
+        if (cause instanceof FlotillaError && cause.retryable && performance.now() < untilMs) {
+          // Some refusals come at once: without a pause this loop would hold the event loop.
+          await sleep(LIMITS.reconnectBackoffMs);
+          continue;
+        }
+        const name = JSON.stringify(stream);
+        const message = `stream ${name} was created, and it is not known whether it takes events: ${messageOf(cause)}`;
+        throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
+      }
+    }
+  }
+
+  /**
+   * Resolves when so many replicas are gone that the rest are no majority. Replicas that have not heard of the deletion
+   * would go on acknowledging events, which their producers mean for the next stream of that name.
+   */
+  async delete(caller: Caller, { stream }: DeleteRequest): Promise<void> {
+    const counted = await this.votersOf(caller, stream);
+    const { holders, replicas, mayLackVoters } = await this.deleteAtLeader(caller, { stream });
+    // New replicas vote only when they have caught up: until then a single old one may be a majority.
+    const voters = mayLackVoters ? Math.min(replicas, counted ?? 1) : replicas;
+    const left = new Set(holders);
+    const over = new AbortController();
+    const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
+    const isEnough = (): boolean => 2 * left.size <= voters;
+    const asking = holders.map(async (actor) => {
+      if (await this.hasCaughtUp(caller, { stream, actor }, over.signal)) left.delete(actor);
+      if (isEnough()) over.abort();
+    });
+    await Promise.race([Promise.all(asking), once(over.signal, 'abort')]).finally(() => clearTimeout(late));
+    if (isEnough()) return;
+    throw new FlotillaError(
+      'OUTCOME_UNKNOWN',
+      `stream ${JSON.stringify(stream)} is deleted, but actor ${[...left].join(' and actor ')} can't be reached. If ` +
+        'they run, they may take events for it until they hear of this: stop them before you use the name again',
+    );
+  }
+
+  /** How many replicas vote, as a majority of them confirms; undefined where none does, or the catalogue tells. */
+  async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
+    const placement = this.cluster.streamNamed(stream)?.placement;
+    if (placement === undefined || !hasNewReplicas(placement, this.cluster.state)) return undefined;
+    try {
+      return await this.countVoters(caller, { stream }, AbortSignal.timeout(LIMITS.readIndexTimeoutMs));
+    } catch (error) {
+      // A stream without a majority must be deletable.
+      if (error instanceof FlotillaError) return undefined;
+      throw error;
+    }
+  }
+
+  private async hasCaughtUp(caller: Caller, request: NodeRequest, signal: AbortSignal): Promise<boolean> {
+    for (; !signal.aborted; await sleep(LIMITS.reconnectBackoffMs)) {
+      try {
+        await this.catchUp(caller, request, signal);
+        return true;
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+      }
+    }
+    return false;
+  }
+
+  /** Takes a name for a stream that this node fills from now on; nobody can use it before {@link endRestore}. */
+  async beginRestore(
+    caller: Caller,
+    request: Pick<CreateStreamRequest, 'stream' | 'replicas'>,
+  ): Promise<CatalogueEntry> {
+    const restoredBy = this.view().self.actor;
+    const incarnation = await this.createAtLeader(caller, { ...request, restoredBy });
+    const entry = this.entryNamed(request.stream);
+    if (entry.incarnation === incarnation) return entry;
+    throw new FlotillaError('ALREADY_EXISTS', `another restore has taken the name "${entry.name}"`);
+  }
+
+  async list(): Promise<readonly StreamSummary[]> {
+    const { cluster } = this;
+    await cluster.group.confirmReadIndex();
+    return cluster.state.streams.map((entry) => this.summaryOf(entry));
+  }
+
+  /** What runs on a group; undefined before the cluster's first leader has made the catalogue. */
+  entryOf(group: GroupId): CatalogueEntry | undefined {
+    return streamOf(this.cluster.state, group);
+  }
+
+  private entryNamed(name: string): CatalogueEntry {
+    const entry = this.cluster.streamNamed(name);
+    if (entry !== undefined) return entry;
+    throw new FlotillaError('NOT_FOUND', `stream: there is no stream ${JSON.stringify(name)}`);
+  }
+
+  private summaryOf(entry: CatalogueEntry): StreamSummary {
+    const { name, incarnation } = entry;
+    return { name, incarnation, actorIds: this.holdersOf(entry).map(({ actor }) => actor) };
+  }
+
+  private holdersOf(entry: CatalogueEntry): readonly Member[] {
+    return this.cluster.state.members.filter(({ actor }) => isHeldBy(entry, actor));
+  }
+
+  /** A node that has the stream: this one, or one that can be reached. */
+  private holderOf(entry: CatalogueEntry): ActorId {
+    const { self, isLinked } = this.view();
+    const holders = this.holdersOf(entry);
+    const holder = holders.find(({ actor }) => actor === self.actor) ?? holders.find(isLinked);
+    return (holder ?? self).actor;
+  }
+
+  /** Resolves when its first leader can commit, and has given it its settings. */
+  private async takesEventsHere({ stream }: NodeRequest): Promise<void> {
+    const { group } = await findStream(this.streams, stream);
+    await group.confirmReadIndex();
+    const late = AbortSignal.timeout(LIMITS.streamCreationMs);
+    const getsSettings = this.entryOf(group.id)?.initialSettings !== undefined;
+    while (getsSettings && group.state.machine.settings === undefined) {
+      const next = logIndex(group.state.appliedIndex + 1);
+      await group.waitCommitted(next, late);
+      await group.state.reached(next);
+    }
+  }
+
+  private get cluster(): Cluster {
+    return requireCluster(this.view());
+  }
+
+  private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<Remains> {
+    requireName(name);
+    // The leader may be new, and not know all of the streams yet.
+    await cluster.group.confirmReadIndex();
+    const { group, placement, restoredBy } = this.entryNamed(name);
+    await cluster.deleteStream(group);
+    if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0, mayLackVoters: false };
+    // The catalogue does not say from where a stream has moved, nor whether that has ended.
+    const holders = placement.later.length > 0 ? cluster.state.members.map(({ actor }) => actor) : placement.replicas;
+    return {
+      holders,
+      replicas: placement.replicas.length,
+      mayLackVoters: hasNewReplicas(placement, this.cluster.state),
+    };
+  }
+
+  private async createHere(
+    cluster: Cluster,
+    { stream: name, replicas = 0, settings, restoredBy }: CreateStreamRequest & Partial<RestoreRequest>,
+  ): Promise<string> {
+    requireName(name);
+    if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
+      throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
+    const initialSettings = initialSettingsOf(settings);
+    if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
+    const incarnation = randomBytes(16).toString('hex');
+    const wanted = replicas === 0 ? LIMITS.streamReplicasDefault : replicas;
+    const hasChoice = wanted < cluster.state.members.length;
+    const usage = hasChoice ? { storedMebibytes: await this.diskUsage.ofMembers() } : {};
+    await cluster.createStream({
+      name,
+      incarnation,
+      replicas: wanted,
+      unreachable: cluster.unreachableBy(this.view().isLinked),
+      ...usage,
+      ...(Object.keys(initialSettings).length === 0 ? {} : { initialSettings }),
+      ...(restoredBy === undefined ? {} : { restoredBy }),
+    });
+    return incarnation;
+  }
+}
+
+/** Whether a stream is to have a replica that it did not begin with, such as that of a node that replaced a founder. */
+function hasNewReplicas({ replicas, founders, later }: Placement, { members }: ClusterState): boolean {
+  const holders = members.filter(({ actor }) => replicas.includes(actor));
+  return later.length > 0 || holders.some((holder) => !founders.some((founder) => sameSeat(founder, holder)));
+}
+
+/** What an earlier restore has left of that name: its node died, or it will find that another took its place. */
+async function giveUpUnfinished(cluster: Cluster, name: string): Promise<void> {
+  await cluster.group.confirmReadIndex();
+  const left = cluster.streamNamed(name);
+  if (left?.restoredBy !== undefined) await cluster.endRestore({ group: left.group, isWhole: false });
+}
+
+/** An empty name means the default stream elsewhere; here it is more likely a variable that is not set. */
+function requireName(name: string): void {
+  if (name === '') throw invalidArgument('stream: is empty: name the stream');
+  checkStreamName(name, 'stream');
+}
+
+function initialSettingsOf({ validation, ...settings }: InitialSettings = {}): InitialSettings {
+  checkSettingsChanges(settings, (setting) => SETTING_FIELDS[setting]);
+  const bounds = Object.fromEntries(Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND));
+  if (validation === undefined) return bounds;
+  if (validation.schemas !== undefined && validation.schemas.length > 0)
+    throw invalidArgument('settings.schemas: a new stream takes none: set them with SetStream once it is there');
+  checkValidationChanges(validation, 'settings.schemas');
+  return { ...bounds, validation };
+}

@@ -1,0 +1,239 @@
+import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
+import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
+import { inTurns, type OpenedProducer, type Stream } from '../../stream/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import { eventIn, openingStoredBatch, type proto } from '../../wire/index.js';
+import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
+import { countEvents } from '../auth/rate-limits.js';
+import {
+  arrivedBatch,
+  type Intake,
+  type NewBatch,
+  type NonDurableRequest,
+  type PassedOnBatch,
+  type Receipt,
+} from '../produce/intake.js';
+import { NonDurableEvents } from '../produce/non-durable.js';
+import type { ProducerStream } from '../produce/produce-messages.js';
+import { type OnBatchFailed, ProduceSession, proposed } from '../produce/produce-session.js';
+import { findChannel } from '../read/channels.js';
+import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
+import {
+  filterFor,
+  planRead,
+  pulled,
+  type ReadPart,
+  type ReadPlan,
+  type ReadRequest,
+  type ReadSink,
+} from '../read/read-request.js';
+import { ReadSession } from '../read/read-session.js';
+import { Reader, type Reading } from '../read/reading.js';
+import { SharedTails } from '../read/shared-tails.js';
+import { type OnSubscribed, tellingOfTails } from '../read/subscriptions.js';
+import type { Calls } from '../routing/calls.js';
+import type { LeaderCall } from '../routing/leader-calls.js';
+import { PRODUCE, relayedProducer } from '../routing/passed-on-sessions.js';
+import type { Answering, Sending } from '../routing/stream-calls.js';
+import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from './streams.js';
+
+export interface EventUseCasesOptions {
+  readonly streams: Streams;
+  readonly metrics: Metrics;
+  readonly reading: Reading;
+  readonly intake: Intake;
+  readonly calls: Calls;
+  readonly onSubscribed?: OnSubscribed | undefined;
+  readonly onBatchFailed?: OnBatchFailed | undefined;
+}
+
+/** Between nodes. */
+const APPEND = 'events.append';
+
+/** For those that wait as long as it takes. */
+const NEVER = new AbortController().signal;
+
+/** The name of a producer, in a stream. */
+interface ProducerName {
+  readonly stream: string;
+  readonly name: string;
+}
+
+/** The fields are those of the call: proto/flotilla/v1/event_service.proto. */
+export type GetRequest = Pick<proto.GetRequest, 'stream' | 'id'> & Partial<proto.GetRequest>;
+
+/** A producer that was opened, and the stream in which it was. */
+export interface OpenedAs extends OpenedProducer {
+  readonly incarnation: string;
+}
+
+/** Appending events, and reading them. */
+export class EventUseCases {
+  /** One event by its id. "There is none" is said only where a majority has confirmed that this node is not behind. */
+  readonly get: Answering<GetRequest, Event>;
+  /** Reads a stream, and hands it to a sink at its pace; resolves at the end. */
+  readonly readInto: Sending<ReadRequest, ReadPart>;
+  private readonly options: EventUseCasesOptions;
+  private readonly tails = new SharedTails();
+  private readonly nonDurable: NonDurableEvents;
+  private readonly openAtLeader: LeaderCall<ProducerName, OpenedAs>;
+
+  constructor(options: EventUseCasesOptions) {
+    const { leader, anywhere, relayed } = options.calls;
+    this.options = options;
+    this.nonDurable = new NonDurableEvents(options);
+    this.openAtLeader = leader.define({ name: 'events.openProducer', action: 'append', run: openProducer });
+    this.get = anywhere.answering('events.get', (...call) => this.getHere(...call));
+    const read = anywhere.sending('events.read', (...call) => this.readHere(...call));
+    this.readInto = options.onSubscribed === undefined ? read : tellingOfTails(options.onSubscribed, read);
+    relayed.answerTo(APPEND, async (caller, relay) => {
+      await relay.send(await this.append(caller, arrivedBatch(relay.call.request as PassedOnBatch, relay)));
+    });
+    relayed.answerTo(PRODUCE, (caller, relay) => this.produce(caller, relayedProducer(relay)));
+  }
+
+  /**
+   * Appends a batch. Resolves when it is durable on a majority and this node can serve it. Rejects as `Stream.submit`
+   * does, and with INVALID_ARGUMENT or MESSAGE_TOO_LARGE, which name the field.
+   */
+  async append(caller: Caller, batch: NewBatch): Promise<Receipt> {
+    authorize(caller, 'append', batch.stream);
+    const { intake, metrics } = this.options;
+    const { relayed, elsewhere } = this.options.calls;
+    return await counting(metrics, async () => {
+      intake.requireOpen();
+      countEvents(caller, batch.content);
+      const there = async (to: ActorId): Promise<Receipt> =>
+        (await relayed.ask(to, caller, { name: APPEND, request: intake.passOn(batch) })) as Receipt;
+      return await intake.track(elsewhere.run(caller, () => this.submit(caller, batch), there));
+    });
+  }
+
+  /**
+   * Hands events that are not stored to those who are listening now. Resolves with the number of nodes that took one
+   * for somebody. Rejects as {@link append} does.
+   */
+  async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
+    authorize(caller, 'append', request.stream);
+    return await counting(this.options.metrics, () => this.nonDurable.publish(caller, request));
+  }
+
+  /** Takes in what a producer sends, and answers each batch when it is settled; see {@link ProduceSession}. */
+  async produce(caller: Caller, call: ProducerStream): Promise<void> {
+    // Each batch is authorized anew: only the batch names its stream.
+    authorize(caller, 'append');
+    const { intake, metrics } = this.options;
+    intake.requireOpen();
+    metrics.produceStreams.inc();
+    try {
+      await intake.trackSession(new ProduceSession({ caller, call, ...this.options }));
+    } finally {
+      metrics.produceStreams.dec();
+    }
+  }
+
+  /** Opens a named producer: the one that had the name before is fenced. */
+  async openProducer(caller: Caller, request: ProducerName): Promise<OpenedAs> {
+    authorize(caller, 'append', request.stream);
+    this.options.intake.requireOpen();
+    checkProducerName(request.name, 'name');
+    // It is a record of the log, as an event is.
+    caller.meter?.events(1);
+    return await this.openAtLeader(caller, request);
+  }
+
+  private async getHere(caller: Caller, request: GetRequest, signal = NEVER): Promise<Event> {
+    const scope = namespacesFor(caller, 'read', request.stream);
+    const { intake, streams, reading } = this.options;
+    intake.requireOpen();
+    const stream = await findStream(streams, request.stream);
+    const reader = new Reader(reading, signal);
+    return await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
+  }
+
+  /** Reads a stream. Leaving the loop ends the read. */
+  read(caller: Caller, request: ReadRequest, signal?: AbortSignal): AsyncIterable<ReadPart> {
+    return pulled((sink, ended) => this.readInto(caller, request, sink, ended), signal);
+  }
+
+  private async readHere(caller: Caller, request: ReadRequest, sink: ReadSink, signal: AbortSignal): Promise<void> {
+    const { channel = '' } = request;
+    const scope = namespacesFor(caller, channel === '' ? 'read' : 'consume', request.stream);
+    const { intake, streams, reading, metrics } = this.options;
+    intake.requireOpen();
+    const stream = await findStream(streams, request.stream);
+    const plan = planRead(request, stream, scope);
+    const onSent = (events: number, bytes: number): void => {
+      metrics.eventsOut.inc(events);
+      metrics.bytesOut.inc(bytes);
+    };
+    const send = (chosen: ReadPlan, ended: AbortSignal): Promise<void> =>
+      new ReadSession({
+        stream,
+        plan: chosen,
+        sink,
+        reader: new Reader(reading, ended),
+        tails: this.tails,
+        onSent,
+      }).run();
+    const subscribe = async (): Promise<void> => {
+      const found = await findChannel(stream, channel, plan.consistency === 'local');
+      const filter = filterFor(found.filter, scope);
+      await stream.subscribers.run(found, signal, (ended) => send({ ...plan, ...filter }, ended));
+    };
+    metrics.readStreams.inc();
+    try {
+      await pointingAtLeader(streams, stream, () =>
+        reading.admit(() => (channel === '' ? send(plan, signal) : subscribe())),
+      );
+    } finally {
+      metrics.readStreams.dec();
+    }
+  }
+
+  private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
+    const { streams, intake } = this.options;
+    const stream = await findStream(streams, batch.stream);
+    const taken = intake.take(caller, batch, stream);
+    try {
+      return await intake.receiptFor(stream, taken.body, await proposed(caller, stream, taken));
+    } catch (error) {
+      throw withLeader(error, streams, stream);
+    }
+  }
+}
+
+/** Counts what is refused. */
+async function counting<Answer>({ refusals }: Metrics, run: () => Promise<Answer>): Promise<Answer> {
+  try {
+    return await run();
+  } catch (error) {
+    if (error instanceof FlotillaError) refusals.inc({ code: error.code });
+    throw error;
+  }
+}
+
+async function openProducer(stream: Stream, { name }: ProducerName): Promise<OpenedAs> {
+  checkProducerName(name, 'name');
+  return { ...(await stream.openProducer(name)), incarnation: stream.group.incarnation };
+}
+
+export async function getEvent(request: GetRequest, stream: Stream, reader: Reader, scope?: Scope): Promise<Event> {
+  const id = parseEventId(request.id, 'id');
+  requireIncarnation(stream, request.incarnation ?? '');
+  if (id.counter > (await lastCounterAt(stream, stream.group.commitIndex))) await stream.group.confirmReadIndex();
+  const event = await readEvent(id, stream, reader);
+  if (scope?.matches(event.namespace) === false) throw noSuchEvent(id, 'id');
+  return event;
+}
+
+/** The committed event of this id, as this node knows it. */
+export async function readEvent(id: EventId, stream: Stream, reader: Reader): Promise<Event> {
+  return await reader.withRecords(async () => {
+    if (reader.isDue) await reader.next();
+    const { batch } = await eventAt(stream, id, 'id');
+    reader.hold(batch.bytes.byteLength);
+    const body = await inTurns(reader, openingStoredBatch(batch));
+    return eventIn(batch, body, id.counter - batch.header.baseCounter);
+  });
+}

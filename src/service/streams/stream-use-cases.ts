@@ -1,0 +1,228 @@
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  compileGlob,
+  DEFAULT_GLOB,
+  DEFAULT_STREAM,
+  type EventId,
+  type Glob,
+  type NamespaceFilter,
+  narrowed,
+} from '../../event/index.js';
+import {
+  checkSettingsChanges,
+  type SettingsChanges,
+  type StreamSettings,
+  type Validation,
+  type ValidationChanges,
+} from '../../machine/stream/index.js';
+import { type NamespaceCount, notOvertaken, type Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import { authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
+import { committedEnd, locate } from '../read/read-position.js';
+import { Reader, type Reading } from '../read/reading.js';
+import type { Calls } from '../routing/calls.js';
+import type { LeaderCall } from '../routing/leader-calls.js';
+import type { Answering, Listing } from '../routing/stream-calls.js';
+import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
+import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
+
+/** A stream as this node knows it; see proto/flotilla/v1/stream_service.proto. */
+export interface StreamInfo extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId'> {
+  readonly settings: StreamSettings;
+  /** Undefined where it asks nothing of its events. */
+  readonly validation: Validation | undefined;
+  /** Id of the first event that there is; undefined where there is none. */
+  readonly firstId: EventId | undefined;
+  readonly lastId: EventId | undefined;
+}
+
+interface StreamName {
+  readonly stream: string;
+}
+
+/** A change of a stream's settings; what is absent stays as it is. */
+interface StreamChange extends StreamName {
+  readonly changes: SettingsChanges;
+  readonly validation?: ValidationChanges | undefined;
+}
+
+/** The fields are those of the call: proto/flotilla/v1/namespace_service.proto. */
+export type NamespacesRequest = Pick<proto.ListNamespacesRequest, 'stream'> & Partial<proto.ListNamespacesRequest>;
+
+/** A namespace that has events, and which are the first and the last of them. */
+export interface NamespaceSummary {
+  readonly namespace: string;
+  readonly count: number;
+  readonly firstId: EventId;
+  readonly lastId: EventId;
+}
+
+export interface StreamUseCasesOptions {
+  readonly streams: Streams;
+  readonly reading: Reading;
+  readonly calls: Pick<Calls, 'leader' | 'anywhere'>;
+  /** Which streams there are, and where. */
+  readonly catalogue: Catalogue;
+}
+
+/**
+ * What streams there are, what they hold, and how they are set. An empty name is that of the default stream, but where
+ * one is made or deleted.
+ */
+export class StreamUseCases {
+  readonly show: Answering<StreamName, StreamInfo>;
+  /** The namespaces of a stream in order, some at a time. */
+  readonly namespaces: Listing<NamespacesRequest, readonly NamespaceSummary[]>;
+  /** Changes settings; resolves when they are in force here, with the stream as its leader has it then. */
+  readonly change: LeaderCall<StreamChange, StreamInfo>;
+  private readonly replicasByLeader: LeaderCall<StreamName, proto.Replica[]>;
+  private readonly streams: Streams;
+  private readonly reading: Reading;
+  private readonly catalogue: Catalogue;
+
+  constructor({ streams, reading, calls, catalogue }: StreamUseCasesOptions) {
+    this.streams = streams;
+    this.reading = reading;
+    this.catalogue = catalogue;
+    const { leader, anywhere } = calls;
+    this.show = anywhere.answering('streams.show', (caller, request) => this.showHere(caller, request));
+    this.namespaces = anywhere.listing('streams.namespaces', (...call) => this.namespacesHere(...call));
+    this.replicasByLeader = leader.define({
+      name: 'streams.replicas',
+      action: 'read',
+      isRead: true,
+      run: async (stream) => replicasOf(stream),
+    });
+    this.change = leader.define({
+      name: 'streams.change',
+      action: 'manage',
+      run: async (stream, { changes, validation }) => {
+        checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+        await stream.changeSettings(changes, validation);
+        return await infoOf(catalogue, stream);
+      },
+    });
+  }
+
+  /**
+   * Makes a stream; resolves when it takes events. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and with
+   * OUTCOME_UNKNOWN where it is there and takes none yet.
+   */
+  async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
+    authorize(caller, 'manage', request.stream);
+    return await this.catalogue.create(caller, request);
+  }
+
+  /** All streams that the caller may read, in the order in which they were made. */
+  async list(caller: Caller): Promise<readonly StreamSummary[]> {
+    authorize(caller, 'read');
+    return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name));
+  }
+
+  /** Deletes a stream with all that it holds, on every node; a node that is away does so when it is back. */
+  async delete(caller: Caller, name: string): Promise<void> {
+    authorize(caller, 'manage', name);
+    await this.catalogue.delete(caller, { stream: name });
+  }
+
+  private async showHere(caller: Caller, { stream: name }: StreamName): Promise<StreamInfo> {
+    authorize(caller, 'read', name);
+    const info = await infoOf(this.catalogue, await findStream(this.streams, name));
+    try {
+      const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
+      return { ...info, replicas: await this.replicasByLeader(uncounted(caller), { stream: name }, signal) };
+    } catch (error) {
+      // Only the leader knows the lag. An operator needs the rest most when there is none.
+      if (error instanceof FlotillaError) return info;
+      throw error;
+    }
+  }
+
+  private async *namespacesHere(
+    caller: Caller,
+    request: NamespacesRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly NamespaceSummary[], void, void> {
+    const scope = namespacesFor(caller, 'read', request.stream);
+    const { reading, streams } = this;
+    reading.enter();
+    try {
+      const { after = '', limit = 0 } = request;
+      const stream = await findStream(streams, request.stream);
+      if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
+      const glob = globFor(request.glob, scope);
+      // A node that holds an older log than the others may list what they gave up: a majority has what is listed.
+      await committedEnd(stream);
+      await reading.lists.take(1, signal);
+      try {
+        yield* pagesOf(stream.byNamespace(new Reader(reading, signal)).list({ glob, after }), limit);
+      } finally {
+        reading.lists.give(1);
+      }
+    } finally {
+      reading.leave();
+    }
+  }
+}
+
+function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
+  return notOvertaken(stream.group, async () => {
+    const { incarnation, storedBytes, begin } = stream.group;
+    const { nextCounter, timeMs, settings = {}, validation } = stream.state;
+    const { firstCounter } = stream.first;
+    const idOf = async (sought: number): Promise<EventId | undefined> =>
+      firstCounter < nextCounter ? (await locate(stream, counter(sought)))?.id : undefined;
+    return {
+      // The cluster's first leader has to make the catalogue.
+      name: catalogue.entryOf(stream.group.id)?.name ?? DEFAULT_STREAM,
+      incarnation,
+      settings,
+      validation,
+      firstId: await idOf(firstCounter),
+      lastId: await idOf(nextCounter - 1),
+      nextCounter,
+      events: nextCounter - firstCounter,
+      storedBytes,
+      beginIndex: begin.index,
+      logTimeMs: timeMs,
+      replicas: replicasOf(stream),
+    };
+  });
+}
+
+function replicasOf({ group }: Stream): proto.Replica[] {
+  const { members, learners } = group.membership;
+  const matched = group.matchIndexes()?.set(group.self, group.commitIndex);
+  return members
+    .map(({ actor }) => ({
+      actorId: actor,
+      leader: actor === group.leader,
+      voter: !learners.includes(actor),
+      lag: matched === undefined ? -1 : Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
+    }))
+    .sort((one, other) => one.actorId - other.actorId);
+}
+
+/** What a caller lists that may not see all namespaces is among its own. */
+function globFor(pattern: string | undefined, scope: NamespaceFilter | undefined): Glob {
+  const glob = compileGlob(pattern || DEFAULT_GLOB);
+  if (scope === undefined) return glob;
+  return { ...glob, ...narrowed(glob, scope), everything: false };
+}
+
+/** `limit`: of all pages together; 0: none. */
+async function* pagesOf(
+  rows: AsyncIterable<NamespaceCount>,
+  limit: number,
+): AsyncGenerator<NamespaceSummary[], void, void> {
+  let remaining = limit;
+  let page: NamespaceSummary[] = [];
+  for await (const { name, count, first, last } of rows) {
+    page.push({ namespace: Buffer.from(name).toString(), count, firstId: first, lastId: last });
+    if (--remaining === 0) break;
+    if (page.length < LIMITS.listedNamespaces) continue;
+    yield page;
+    page = [];
+  }
+  if (page.length > 0) yield page;
+}

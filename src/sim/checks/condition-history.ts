@@ -1,0 +1,71 @@
+import type { ErrorCode, FlotillaError } from '../../base/index.js';
+import type { AppendCondition } from '../../event/index.js';
+import { decodeLogBegin } from '../../machine/stream/index.js';
+import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
+import { Violation } from './violation.js';
+
+/** What a producer is told because of its conditions. */
+export const CONDITION_REFUSALS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
+
+interface CommittedEvent {
+  readonly counter: number;
+  readonly namespace: string;
+  readonly type: string;
+}
+
+/**
+ * Appends with conditions, held against all that is committed: none is there behind an event that breaks one of its
+ * conditions, and none was refused for an event that is not there.
+ */
+export class ConditionHistory {
+  /** By the checksum of a batch's body. */
+  private readonly conditions = new Map<number, readonly AppendCondition[]>();
+  private readonly events: CommittedEvent[] = [];
+  /** Events below it had been removed by then. */
+  private firstCounter = 1;
+
+  sent({ checksum }: PackedBody, conditions: readonly AppendCondition[]): void {
+    this.conditions.set(checksum, conditions);
+  }
+
+  committed(record: LogRecord): void {
+    if (record.kind === 'log-begin')
+      this.firstCounter = Math.max(this.firstCounter, decodeLogBegin(record.payload).firstCounter);
+    if (record.kind !== 'events') return;
+    for (const batch of batchesOf(record)) {
+      for (const condition of this.conditions.get(batch.header.bodyChecksum) ?? []) {
+        // A removed event breaks nothing, except a condition that names an event before it.
+        const from = condition.afterCounter > 0 ? 0 : this.firstCounter;
+        const breaking = this.events.findLast((event) => event.counter >= from && breaks(event, condition));
+        if (breaking !== undefined)
+          throw new Violation(
+            'a condition holds where the batch stands',
+            `the batch at ${batch.header.baseCounter} stands behind event ${breaking.counter} in ` +
+              `${breaking.namespace}, which its conditions exclude`,
+          );
+      }
+      for (const { id, namespace, type = '' } of eventsOf(batch))
+        this.events.push({ counter: id.counter, namespace, type });
+    }
+  }
+
+  refused({ checksum }: PackedBody, { code, message }: FlotillaError): void {
+    const counter = Number(/^event (\d{20})\d{5} /.exec(message)?.[1]);
+    const event = this.events[counter - 1];
+    const conditions = this.conditions.get(checksum) ?? [];
+    const isBehindRemoved = conditions.some(
+      ({ afterCounter }) => afterCounter > 0 && afterCounter + 1 < this.firstCounter,
+    );
+    if (code === 'POSITION_REMOVED' && isBehindRemoved) return;
+    if (event !== undefined && conditions.some((condition) => breaks(event, condition))) return;
+    throw new Violation(
+      'a refusal rests on what is committed',
+      `${message}; committed there is ${event === undefined ? 'nothing' : `one in ${event.namespace}`}`,
+    );
+  }
+}
+
+function breaks(event: CommittedEvent, { namespaces, types, afterCounter }: AppendCondition): boolean {
+  const isOfType = types.length === 0 || types.includes(event.type);
+  return event.counter > afterCounter && isOfType && namespaces.matches(event.namespace);
+}

@@ -1,0 +1,145 @@
+import { type Counter, counter } from '../../base/index.js';
+import { formatEventId, isSystemNamespace, progressIn } from '../../event/index.js';
+import {
+  type ConsumerGroup,
+  ConsumerGroups,
+  decodeGroupChange,
+  decodeLogBegin,
+  decodeProgress,
+  type GroupProgress,
+  isIn,
+  joined,
+  type Unparking,
+} from '../../machine/stream/index.js';
+import type { Delivery } from '../../stream/index.js';
+import { batchesOf, eventsOf, type LogRecord } from '../../wire/index.js';
+import { Violation } from './violation.js';
+
+/** The group of the simulation: it gets everything but what nodes and members write. */
+export const GROUP = 'members';
+/** What members answer to events. */
+export const ANSWERS = '/answers';
+
+/** What the committed records say of a consumer group, and what its members are given, held to it. */
+export class GroupHistory {
+  private readonly groups = new ConsumerGroups();
+  /** Counters of the events that concern the group, by namespace. */
+  private readonly wanted = new Map<string, number[]>();
+  private last = 0;
+  /** Ids of events that are parked, by the counters of their copies … */
+  private readonly parked = new Map<number, string>();
+  /** … of those that were, and come to the group again … */
+  private readonly replayed = new Map<number, string>();
+  /** … and of those that have an answer. */
+  private readonly answered = new Set<string>();
+  /** Counters of the events that concern the group and are not settled. */
+  private readonly open = new Set<number>();
+  private firstCounter = 1;
+
+  get state(): ConsumerGroup | undefined {
+    return this.groups.get(GROUP);
+  }
+
+  /** Whether everything that concerns the group is settled. */
+  get isDone(): boolean {
+    const { state } = this;
+    if (state === undefined) return true;
+    return state.replays.length === 0 && (this.last < this.firstCounter || this.isSettled(this.last));
+  }
+
+  committed(record: LogRecord): void {
+    if (record.kind === 'group') this.groups.change(decodeGroupChange(record.payload), record.firstCounter);
+    if (record.kind === 'log-begin') this.beginAt(decodeLogBegin(record.payload).firstCounter);
+    if (record.kind !== 'events') return;
+    for (const progress of progressIn(record.payload)) this.progress(decodeProgress(progress));
+    for (const { id, namespace, parentId, metadata } of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
+      const parent = parentId === undefined ? '' : formatEventId(parentId);
+      if (isSystemNamespace(namespace)) this.park(id.counter, metadata?.get('parked-id') ?? '');
+      else if (namespace === ANSWERS) once(this.answered, parent, 'is answered');
+      else {
+        const counters = this.wanted.get(namespace) ?? [];
+        this.wanted.set(namespace, counters);
+        counters.push(id.counter);
+        this.open.add(id.counter);
+        this.last = id.counter;
+      }
+    }
+    const { parked = 0 } = this.state ?? {};
+    if (parked !== this.parked.size)
+      throw new Violation(
+        'an event is parked with its acknowledgement',
+        `${parked} are, and there are ${this.parked.size} copies`,
+      );
+  }
+
+  private beginAt(firstCounter: Counter): void {
+    if (firstCounter <= this.firstCounter) return;
+    this.firstCounter = firstCounter;
+    this.groups.beginAt(firstCounter);
+  }
+
+  private park(copy: number, id: string): void {
+    if ([...this.parked.values()].includes(id))
+      throw new Violation('each event has each effect once', `${id} is parked twice`);
+    this.parked.set(copy, id);
+  }
+
+  private progress(progress: GroupProgress): void {
+    this.groups.progress(progress);
+    if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
+    if (progress.generation !== this.state?.generation) return;
+    this.requireAnswers(progress);
+    if (progress.unparking !== undefined) this.unpark(progress.unparking);
+    for (const copy of this.replayed.keys())
+      if (isIn(joined(progress.replayed ?? []), copy)) this.replayed.delete(copy);
+  }
+
+  private unpark({ copies, count, lost }: Unparking): void {
+    const left = this.parked.size - count - lost;
+    for (const [copy, id] of this.parked) {
+      if (!isIn(copies, copy)) continue;
+      this.parked.delete(copy);
+      this.replayed.set(copy, id);
+    }
+    // Those that retention has taken count as parked until somebody looks: some were parked after this look began.
+    for (const copy of this.parked.keys())
+      if (copy < this.firstCounter && this.parked.size > left) this.parked.delete(copy);
+  }
+
+  /** A group passes an event that concerns it only by one answer, or where retention has taken it. */
+  private requireAnswers({ acknowledged, parked, replayed = [] }: GroupProgress): void {
+    const settled = [...this.open].filter((each) => this.isSettled(each));
+    for (const each of settled) this.open.delete(each);
+    const answers = acknowledged + parked - replayed.length;
+    const kept = settled.filter((each) => each >= this.firstCounter);
+    if (answers < kept.length) throw new Violation('a group loses no event', `${answers} answers settled ${kept}`);
+    if (answers > settled.length)
+      throw new Violation('an answer counts once', `${answers} answers settled ${settled.length} events`);
+  }
+
+  /** The leader has given an event to a member. */
+  delivered({ event: { id, namespace } }: Delivery): void {
+    const text = formatEventId(id);
+    const isReplay = [...this.replayed.values()].includes(text);
+    if (this.isSettled(id.counter) && !isReplay)
+      throw new Violation('what is acknowledged does not come again', `${text} was delivered, and is settled`);
+    if (this.answered.has(text))
+      throw new Violation('an answer and its acknowledgement are one', `${text} was delivered, and is answered`);
+    const before = this.wanted.get(namespace)?.find((each) => each < id.counter && !this.isSettled(each));
+    if (before !== undefined && before >= this.firstCounter)
+      throw new Violation(
+        'a group keeps the order of a namespace',
+        `${text} was delivered before ${before} was settled`,
+      );
+  }
+
+  private isSettled(counter: number): boolean {
+    const { state } = this;
+    return state !== undefined && (counter <= state.position || isIn(state.settled, counter));
+  }
+}
+
+function once(seen: Set<string>, id: string, what: string): void {
+  if (seen.has(id)) throw new Violation('each event has each effect once', `${id} ${what} twice`);
+  seen.add(id);
+}

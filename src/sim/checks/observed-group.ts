@@ -1,0 +1,95 @@
+import type { ActorId, GroupId, Term } from '../../base/index.js';
+import { isJoint, membersOf } from '../../raft/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { Figures } from '../figures.js';
+import type { CommittedHistory, Invariant } from '../invariants/index.js';
+import type { Packet } from '../runtime/process.js';
+import { type KnownRecords, ObservedReplica, type RunningGroup } from './observed-replica.js';
+
+export interface ObservedGroupOptions {
+  readonly id: GroupId;
+  readonly history: CommittedHistory;
+  readonly invariants: readonly Invariant[];
+  readonly figures: Figures;
+}
+
+/** One Raft group, seen from outside: each node's copy of it, what is committed, and what must hold. */
+export class ObservedGroup {
+  readonly history: CommittedHistory;
+  private readonly replicas = new Map<ActorId, ObservedReplica>();
+  private readonly known: KnownRecords = new Map();
+  private readonly leaders = new Set<Term>();
+  private readonly options: ObservedGroupOptions;
+
+  constructor(options: ObservedGroupOptions) {
+    this.options = options;
+    this.history = options.history;
+  }
+
+  /** It outlives the node's processes. */
+  replicaOf(actor: ActorId): ObservedReplica {
+    const replica = this.replicas.get(actor) ?? new ObservedReplica(this.options.id, actor, this.known);
+    this.replicas.set(actor, replica);
+    return replica;
+  }
+
+  /** A process takes part, with what it found on its disk. */
+  started(actor: ActorId, group: RunningGroup, stream?: Stream): void {
+    const replica = this.replicaOf(actor);
+    replica.group = group;
+    replica.stream = stream;
+    replica.configurationBefore = group.membership;
+    for (const invariant of this.options.invariants) invariant.started?.(replica);
+    replica.changedFrom = Number.POSITIVE_INFINITY;
+  }
+
+  sent(packet: Packet, localMs: number): void {
+    for (const invariant of this.options.invariants) invariant.sent?.(packet, this.replicaOf(packet.from), localMs);
+  }
+
+  received(packet: Packet, localMs: number): void {
+    for (const invariant of this.options.invariants) invariant.received?.(packet, this.replicaOf(packet.to), localMs);
+  }
+
+  /** The node that leads and has committed a record of its own term. */
+  get leader(): ObservedReplica | undefined {
+    return [...this.replicas.values()].find((replica) => replica.leadsWithCertainty);
+  }
+
+  /**
+   * All members hold the same log, all of it committed, and no change of the members is under way. `isGone`: where a
+   * member has none any more.
+   */
+  areLogsEqual(isGone: (actor: ActorId) => boolean): boolean {
+    const leader = this.leader?.group;
+    if (leader === undefined || isJoint(leader.membership)) return false;
+    const { index, checksum } = leader.tail;
+    return membersOf(leader.membership).every((actor) => {
+      const copy = this.replicaOf(actor).group;
+      return isGone(actor) || (copy?.tail.checksum === checksum && copy.commitIndex === index);
+    });
+  }
+
+  /** A node's process has taken an input. True where that has made it the leader of a term. */
+  stepped(actor: ActorId): boolean {
+    const replica = this.replicaOf(actor);
+    const { group } = replica;
+    if (group === undefined) return false;
+    const { figures, invariants } = this.options;
+    for (const invariant of invariants) invariant.stepped?.(replica, this.replicas);
+    figures.truncations += replica.truncations;
+    figures.snapshots += replica.snapshots;
+    if (group.isQuiesced && !replica.isQuiesced) figures.quiesced++;
+    if (group.begin.index > replica.beginIndex) figures.cuts++;
+    replica.truncations = 0;
+    replica.snapshots = 0;
+    replica.isQuiesced = group.isQuiesced;
+    replica.beginIndex = group.begin.index;
+    replica.changedFrom = Number.POSITIVE_INFINITY;
+    replica.configurationBefore = group.membership;
+    if (group.role !== 'leader' || this.leaders.has(group.term)) return false;
+    this.leaders.add(group.term);
+    figures.elections++;
+    return true;
+  }
+}

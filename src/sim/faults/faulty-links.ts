@@ -1,0 +1,83 @@
+import type { ActorId, Random } from '../../base/index.js';
+import { between } from '../draws.js';
+import { Links, type LinksOptions, type Network } from '../runtime/links.js';
+import type { Host, Letter } from '../runtime/process.js';
+
+/** So many letters are remembered, to be delivered once more when they are of another time. */
+const REMEMBERED_LETTERS = 64;
+
+/** Loses, repeats, delays and reorders what it carries. */
+class FaultyNetwork implements Network {
+  /** No faults any more. */
+  calm = false;
+  private readonly random: Random;
+  private readonly lossRate: number;
+  private readonly duplicateRate: number;
+  private readonly remembered: Letter[] = [];
+  private sent = 0;
+
+  constructor(random: Random) {
+    this.random = random;
+    this.lossRate = this.random() ** 3 * 0.3;
+    this.duplicateRate = this.random() ** 2 * 0.3;
+  }
+
+  carry(letter: Letter, deliver: (letter: Letter, afterMs: number) => void): true {
+    if (this.loses()) return true;
+    deliver(letter, this.delayMs());
+    if (this.calm) return true;
+    if (this.random() < this.duplicateRate) deliver(letter, this.delayMs() * 5);
+    // Now and then something comes once more that was sent long ago, in another term perhaps.
+    const position = this.sent++ % REMEMBERED_LETTERS;
+    const old = this.remembered[position];
+    if (old !== undefined && this.random() < this.duplicateRate * 0.1) deliver(old, this.delayMs());
+    if (old === undefined || this.random() < 0.1) this.remembered[position] = letter;
+    return true;
+  }
+
+  loses(): boolean {
+    return !this.calm && this.random() < this.lossRate;
+  }
+
+  /** The delays have a heavy tail: some messages are of another time. */
+  delayMs(): number {
+    if (this.calm) return 1 + this.random() * 4;
+    return this.random() < 0.03 ? 20 + this.random() * 1000 : 1 + this.random() * 10;
+  }
+}
+
+/** Links that get cut and heal, of which processes may hear late, or not at all. */
+export class FaultyLinks extends Links {
+  private readonly random: Random;
+  private readonly network: FaultyNetwork;
+
+  constructor(options: Omit<LinksOptions, 'network' | 'answerMs' | 'newsMs'> & { readonly random: Random }) {
+    const { random } = options;
+    const network = new FaultyNetwork(random);
+    super({ ...options, network, answerMs: 800, newsMs: () => between(random, 1, 20) });
+    this.random = random;
+    this.network = network;
+  }
+
+  /** No faults any more. */
+  calm(): void {
+    this.network.calm = true;
+  }
+
+  /** Cuts the links that `cut` names, and tells some of the processes that used them. */
+  cutWhere(cut: (from: ActorId, to: ActorId) => boolean): void {
+    for (const host of this.hosts.values()) {
+      for (const peer of this.hosts.values()) {
+        if (host === peer || !cut(host.actor, peer.actor)) continue;
+        this.cut(host.actor, peer.actor);
+        if (this.random() < 0.5) this.tell(host, peer, 'closed');
+      }
+    }
+  }
+
+  /** Most peers of a process hear that it has ended. */
+  tellOfEnd(host: Host): void {
+    for (const peer of this.hosts.values())
+      if (peer !== host && this.random() < 0.7) this.tell(peer, host, this.random() < 0.6 ? 'refused' : 'closed');
+  }
+}

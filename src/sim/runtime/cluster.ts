@@ -1,0 +1,391 @@
+import {
+  type ActorId,
+  assert,
+  FlotillaError,
+  type GroupId,
+  type Member,
+  messageOf,
+  present,
+  type Random,
+  seededRandom,
+} from '../../base/index.js';
+import { CLUSTER_GROUP } from '../../cluster/index.js';
+import { ClusterMachine, type ClusterState } from '../../machine/cluster/index.js';
+import type { Settings } from '../../raft/index.js';
+import type { PersistRequest } from '../../raft-group/index.js';
+import type { LevelStorage } from '../../storage/index.js';
+import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
+import type { LogRecord, Membership } from '../../wire/index.js';
+import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
+import { GroupHistory } from '../checks/group-history.js';
+import { ObservedGroup } from '../checks/observed-group.js';
+import { type ObservedReplica, watched } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
+import { between, pick } from '../draws.js';
+import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
+import { FaultyLinks } from '../faults/faulty-links.js';
+import { type Figures, noFigures } from '../figures.js';
+import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
+import { type Host, type Letter, type Packet, Process, Turns } from './process.js';
+import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
+import { EventQueue, HostClock } from './time.js';
+
+/** Short times, so that many elections fit into a run. */
+export const SETTINGS: Settings = {
+  electionTimeoutMs: 150,
+  heartbeatIntervalMs: 30,
+  replicationWindow: { bytes: 4000, messages: 6 },
+};
+const RETENTION_CHECK_MS = 40;
+const NOBODY: Membership = { voters: [], outgoing: [], learners: [], members: [] };
+
+/**
+ * A defect to be planted into the nodes of a run, to see the checks find it. Each hook is a place where it may sit;
+ * those with a stream are told of its group only.
+ */
+export interface PlantedBug {
+  /** It shows only where there are conditions and groups; others are found sooner without these. */
+  readonly concernsClients?: true;
+  /** A stream was made; it has not begun. */
+  readonly started?: (stream: Stream, storage: LevelStorage) => void;
+  readonly beforeStep?: (stream: Stream, packet: Packet) => void;
+  readonly afterInput?: (stream: Stream) => void;
+  readonly sending?: (stream: Stream, packet: Packet) => Packet;
+  readonly storing?: (requests: readonly PersistRequest[]) => readonly PersistRequest[];
+  /** A stranger that names a member's ids passes for that member. */
+  readonly letsOutsidersIn?: boolean;
+}
+
+export interface ClusterOptions {
+  readonly seed: number;
+  readonly random: Random;
+  readonly founders: number;
+  readonly spares: number;
+  readonly segmentBytes: number;
+  readonly cacheBytes: number;
+  /** Whether a group in which nothing happens quiesces. */
+  readonly quiescence: boolean;
+  /** Whether heartbeats are sparse however few groups are awake. */
+  readonly sparseHeartbeats?: boolean;
+  readonly figures: Figures;
+  readonly bug: PlantedBug | undefined;
+}
+
+/**
+ * The hosts, what runs on them, and what is between them: everything that happens to them is an event of one queue.
+ */
+export class Cluster {
+  readonly queue = new EventQueue();
+  readonly turns = new Turns(this.queue);
+  readonly random: Random;
+  readonly figures: Figures;
+  readonly links: FaultyLinks;
+  readonly hosts = new Map<ActorId, SimulatedHost>();
+  readonly acknowledgements: AcknowledgementChecker;
+  readonly groupHistory = new GroupHistory();
+  readonly clocks: ClockFaults;
+  /** The group of the stream, and that of the cluster. */
+  readonly streamGroup: ObservedGroup;
+  readonly clusterGroup: ObservedGroup;
+  /** No faults any more. */
+  calm = false;
+  /** Made of everything that happened, in order. */
+  traceHash = 0;
+  /** Called when a node has become leader of the stream. */
+  onElected: (host: SimulatedHost) => void = () => undefined;
+  private readonly options: ClusterOptions;
+  private readonly founders: Membership;
+  /** What the committed records of group 0 have led to. */
+  private readonly machine = ClusterMachine.initial();
+  /** Nodes that no configuration names any more. */
+  readonly left = new Set<ActorId>();
+  private lastActor = 0;
+  /** Checks that want to know what this event has committed. */
+  private deferred: (() => void)[] = [];
+  private violation: unknown;
+
+  constructor(options: ClusterOptions) {
+    const { random, figures } = options;
+    this.options = options;
+    this.random = random;
+    this.figures = figures;
+    this.acknowledgements = new AcknowledgementChecker(figures);
+    this.clocks = new ClockFaults({ ...options, queue: this.queue });
+    const ofStream = new CommittedHistory((record) => this.committed(record));
+    const ofCluster = new CommittedHistory((record) => this.clusterChanged(record));
+    this.streamGroup = this.observe(DEFAULT_GROUP, ofStream, invariantsOfStream(ofStream, this.clocks));
+    this.clusterGroup = this.observe(CLUSTER_GROUP, ofCluster, []);
+    const { queue, turns, hosts } = this;
+    const onReceived = (letter: Letter, process: Process): void => this.received(letter, process);
+    this.links = new FaultyLinks({ random, queue, turns, hosts, onReceived });
+    const members = Array.from({ length: options.founders }, (_, position) => memberOf(position + 1));
+    this.founders = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
+    for (let made = 0; made < options.founders + options.spares; made++) this.addHost();
+  }
+
+  // Time
+
+  /** The next event, without what follows from it: promises settle once the caller has returned to the event loop. */
+  runNext(): void {
+    this.queue.runNext();
+  }
+
+  /** Looks at what the last event, and all that followed from it, has led to. Throws the first violation. */
+  afterEvent(): void {
+    const touched = this.turns.takeTouched();
+    if (touched !== undefined) this.inspect(touched);
+    for (const check of this.deferred.splice(0)) check();
+    if (this.violation !== undefined) throw this.violation;
+  }
+
+  after(delayMs: number, run: () => void): void {
+    this.queue.after(delayMs, run);
+  }
+
+  /** Runs after this event's checks. */
+  defer(check: () => void): void {
+    this.deferred.push(check);
+  }
+
+  /** For what nobody waits for: that it was refused, or has an unknown outcome, is right, and anything else is not. */
+  readonly expectRefusal = (error: unknown): void => {
+    if (error instanceof FlotillaError) return;
+    this.defer(() => {
+      throw error;
+    });
+  };
+
+  between(low: number, high: number): number {
+    return between(this.random, low, high);
+  }
+
+  // Hosts
+
+  /** The state of the cluster by the committed records of group 0. */
+  get state(): ClusterState {
+    return this.machine.state;
+  }
+
+  addHost(): SimulatedHost {
+    const host = new SimulatedHost(memberOf(++this.lastActor), this.queue, this.random);
+    this.hosts.set(host.actor, host);
+    this.start(host);
+    return host;
+  }
+
+  /** It is carried away, for good. */
+  retire(host: SimulatedHost): void {
+    this.end(host);
+    this.hosts.delete(host.actor);
+  }
+
+  start(host: SimulatedHost): void {
+    if (host.process !== undefined || host.condition === 'lost' || !this.hosts.has(host.actor)) return;
+    const { actor } = host;
+    const process: Process = new Process({
+      ...this.options,
+      host,
+      turns: this.turns,
+      clockOn: (schedule) =>
+        new HostClock({
+          queue: this.queue,
+          schedule,
+          rate: host.clockRate,
+          offsetMs: () => this.clocks.offsetMs(actor),
+        }),
+      clockChecks: SIMULATED_CLOCK_CHECKS,
+      random: seededRandom(Math.floor(this.random() * 2 ** 31)),
+      settings: {
+        ...SETTINGS,
+        quiescence: this.options.quiescence,
+        ...(this.options.sparseHeartbeats && { sparseAbove: 0 }),
+      },
+      founding: {
+        clusterId: CLUSTER_ID,
+        members: this.founders.members.map(({ actor: founder }) => memberOf(founder)),
+      },
+      hosted: (group) => ({
+        group,
+        observer: this.observed(group).replicaOf(actor).observer(),
+        retentionCheckMs: RETENTION_CHECK_MS,
+      }),
+      links: {
+        send: (letter) => this.send(letter, process),
+        tellClock: (to, message) => this.clocks.carry(() => this.links.tellClock(actor, to, message)),
+        forward: (to, batch) => this.links.forward(process, to, batch),
+      },
+      onUnknownGroup: (group) => assert(false, `nobody speaks of group ${group}`),
+      onFailed: (error) => this.failed(host, error),
+    });
+    host.process = process;
+    host.disk.attach(process.schedule);
+    void this.begin(host, process);
+  }
+
+  /** The process ends, and with it, in a power cut, what the operating system had not written. */
+  crash(host: SimulatedHost, power: boolean): void {
+    if (host.process === undefined) return;
+    this.figures.crashes++;
+    this.end(host);
+    if (host.disk.crash(power)) this.figures.lostWrites++;
+    this.links.tellOfEnd(host);
+  }
+
+  restartAfter(delayMs: number, host: SimulatedHost): void {
+    this.after(delayMs, () => this.start(host));
+  }
+
+  /** One of those that think they lead the stream, or group 0; there may be several. Any host where there is none. */
+  anyLeader(of: 'stream' | 'cluster' = 'stream'): SimulatedHost {
+    const leaders = [...this.hosts.values()].filter(({ process }) => process?.[of]?.group.role === 'leader');
+    return leaders.length > 0 ? this.pick(leaders) : this.any();
+  }
+
+  any(): SimulatedHost {
+    return pick(this.random, this.hosts.values());
+  }
+
+  pick<Item>(items: readonly Item[]): Item {
+    return pick(this.random, items);
+  }
+
+  // What is said
+
+  private send(letter: Letter, process: Process): boolean {
+    const { bug } = this.options;
+    const { stream } = process;
+    if (letter.message === undefined) return this.links.send(letter);
+    const isOfStream = letter.group === DEFAULT_GROUP && stream !== undefined;
+    const packet = isOfStream ? (bug?.sending?.(stream, letter) ?? letter) : letter;
+    this.observed(packet.group).sent(packet, process.clock.nowMs());
+    return this.links.send(packet);
+  }
+
+  private received(letter: Letter, { clock, stream }: Process): void {
+    if (letter.message === undefined || stream === undefined) return;
+    this.observed(letter.group).received(letter, clock.nowMs());
+    if (letter.group === DEFAULT_GROUP) this.options.bug?.beforeStep?.(stream, letter);
+  }
+
+  // A process, from its start to its end
+
+  /** Never rejects: a failure is the process's. */
+  private async begin(host: SimulatedHost, process: Process): Promise<void> {
+    const { segmentBytes, bug } = this.options;
+    try {
+      const storage = await host.openStorage({
+        clock: process.clock,
+        segmentBytes,
+        membership: this.founders.voters.includes(host.actor) ? this.founders : NOBODY,
+        onFailure: (error) => process.fail(error),
+      });
+      const replicas = this.replicasOf(host.actor);
+      const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
+      if (lost.includes(true)) this.figures.lostWrites++;
+      const { cluster, streams } = process.takePart(watched(storage, process, replicas, bug?.storing));
+      const stream = present(streams.get(DEFAULT_GROUP), 'the stream is stored');
+      bug?.started?.(stream, storage);
+      this.streamGroup.started(host.actor, stream.group, stream);
+      this.clusterGroup.started(host.actor, cluster.group);
+      if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);
+      storage.heal(this.links.recordSourceOf(process));
+      this.links.open(host);
+      process.start();
+    } catch (error) {
+      process.fail(error);
+    }
+  }
+
+  private end(host: SimulatedHost): void {
+    host.process?.kill();
+    host.process = undefined;
+    for (const replica of this.replicasOf(host.actor)) replica.ended();
+  }
+
+  /** A process says that it can't go on. It must have a reason. */
+  private failed(host: SimulatedHost, error: unknown): void {
+    this.end(host);
+    host.disk.crash(false);
+    this.links.tellOfEnd(host);
+    const code = error instanceof FlotillaError ? error.code : undefined;
+    if (code === 'DATA_LOSS' && host.condition !== 'whole') {
+      this.figures.damagesRefused++;
+      host.condition = 'lost';
+    } else if (isDiskFailure(error)) {
+      this.figures.failStops++;
+      this.restartAfter(this.between(10, 400), host);
+    } else {
+      this.violation ??=
+        error instanceof Violation
+          ? error
+          : new Violation('a node stops only for a reason', `${host.actor}: ${messageOf(error)}`);
+    }
+  }
+
+  // What follows
+
+  private observe(id: GroupId, history: CommittedHistory, more: readonly Invariant[]): ObservedGroup {
+    const kind = present(GROUPS.get(id), 'each group has its state machine');
+    const invariants = [...invariantsOfGroup(history, kind, SETTINGS.electionTimeoutMs), ...more];
+    return new ObservedGroup({ id, history, invariants, figures: id === DEFAULT_GROUP ? this.figures : noFigures() });
+  }
+
+  private observed(group: GroupId): ObservedGroup {
+    return group === DEFAULT_GROUP ? this.streamGroup : this.clusterGroup;
+  }
+
+  private replicasOf(actor: ActorId): ObservedReplica[] {
+    return [this.clusterGroup.replicaOf(actor), this.streamGroup.replicaOf(actor)];
+  }
+
+  private committed(record: LogRecord): void {
+    if (record.kind === 'configuration') this.figures.memberChanges++;
+    if (record.kind === 'log-begin') this.figures.retentions++;
+    if (record.kind === 'log-time') this.figures.logTimesSetBack++;
+    this.figures.committed++;
+    this.acknowledgements.committed(record);
+    this.groupHistory.committed(record);
+  }
+
+  private clusterChanged(record: LogRecord): void {
+    const { members } = this.state;
+    this.machine.apply(record);
+    const isIn = ({ actor }: Member): boolean => this.state.members.some((member) => member.actor === actor);
+    for (const member of members) if (!isIn(member)) this.left.add(member.actor);
+    if (record.kind === 'member') this.figures.joined++;
+  }
+
+  private inspect(host: Host): void {
+    const { actor, stream } = host;
+    if (stream === undefined) return;
+    this.options.bug?.afterInput?.(stream);
+    const isElected = this.streamGroup.stepped(actor);
+    this.clusterGroup.stepped(actor);
+    for (const { group } of this.replicasOf(actor)) {
+      if (group === undefined) continue;
+      const seen = actor + 31 * group.term + 101 * group.commitIndex + group.tail.checksum;
+      this.traceHash = Math.imul(this.traceHash ^ (seen + Math.floor(1000 * this.queue.nowMs)), 0x01000193) | 0;
+    }
+    const elected = isElected ? this.hosts.get(actor) : undefined;
+    if (elected !== undefined) this.onElected(elected);
+  }
+
+  describe(): string {
+    return [...this.hosts.values()]
+      .map(({ actor, condition, process }) =>
+        process === undefined
+          ? `${actor} down (${condition})`
+          : `${actor} ${this.replicasOf(actor)
+              .map((replica) => replica.describe())
+              .join(' and ')}`,
+      )
+      .join(', ');
+  }
+}
+
+function isDiskFailure(error: unknown): boolean {
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if ('code' in cause && (cause.code === 'EIO' || cause.code === 'ENOSPC')) return true;
+  }
+  return false;
+}

@@ -1,0 +1,147 @@
+import { type ActorId, FlotillaError } from '../../base/index.js';
+import type { Proposed } from '../../machine/index.js';
+import type { LinkState, RecordSource } from '../../raft-group/index.js';
+import type { ClockMessage } from '../../wire/index.js';
+import type { ForwardedBatch, Host, Letter, Process, Turns } from './process.js';
+import type { EventQueue } from './time.js';
+
+/** What becomes of what is on its way. */
+export interface Network {
+  /** Calls `deliver` for each copy that is to arrive. False where the link is known to be down. */
+  carry(letter: Letter, deliver: (letter: Letter, afterMs: number) => void): boolean;
+  /** Whether a call, or the answer to one, gets lost. */
+  loses(): boolean;
+  delayMs(): number;
+}
+
+export interface LinksOptions {
+  readonly queue: EventQueue;
+  readonly turns: Turns;
+  readonly hosts: ReadonlyMap<ActorId, Host>;
+  readonly network: Network;
+  /** A batch that was handed to a leader and not answered for so long has an unknown outcome. */
+  readonly answerMs: number;
+  /** How long it takes until a process hears how a link stands. */
+  readonly newsMs: () => number;
+  /** Told of a letter right before the process takes it in. */
+  readonly onReceived?: (letter: Letter, process: Process) => void;
+}
+
+/** Between the processes: links that open, break and carry what they say, and nothing where they are cut. */
+export class Links {
+  private readonly options: LinksOptions;
+  /** Directed, as `from` × 65,536 + `to`. */
+  private readonly cuts = new Set<number>();
+
+  constructor(options: LinksOptions) {
+    this.options = options;
+  }
+
+  protected get hosts(): ReadonlyMap<ActorId, Host> {
+    return this.options.hosts;
+  }
+
+  isCut(from: ActorId, to: ActorId): boolean {
+    return this.cuts.has(from * 65536 + to);
+  }
+
+  /** No process is told. */
+  cut(from: ActorId, to: ActorId): void {
+    this.cuts.add(from * 65536 + to);
+  }
+
+  heal(): void {
+    this.cuts.clear();
+    for (const host of this.hosts.values()) this.open(host);
+  }
+
+  /** Opens the links between a host and all others, both ways, where both take part and nothing is cut. */
+  open(host: Host): void {
+    for (const peer of this.hosts.values()) {
+      if (peer === host || this.isCut(host.actor, peer.actor) || this.isCut(peer.actor, host.actor)) continue;
+      if (host.stream === undefined || peer.stream === undefined) continue;
+      this.tell(host, peer, 'open');
+      this.tell(peer, host, 'open');
+    }
+  }
+
+  /** A host's process hears how its link to a peer stands, unless that is no longer true by then. */
+  tell(host: Host, peer: Host, state: LinkState): void {
+    this.options.turns.inputAfter(this.options.newsMs(), host, (process) => {
+      const isThere = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
+      if (isThere === (state === 'open')) process.linkChanged(peer.speaker, state);
+    });
+  }
+
+  send(letter: Letter): boolean {
+    const { network, queue } = this.options;
+    if (this.isCut(letter.from, letter.to)) return true;
+    return network.carry(letter, (each, afterMs) => queue.after(afterMs, () => this.arrived(each)));
+  }
+
+  tellClock(from: ActorId, to: ActorId, message: ClockMessage): void {
+    const host = this.options.hosts.get(to);
+    if (host !== undefined && !this.isCut(from, to))
+      this.options.turns.inputAfter(0, host, ({ groups }) => groups?.onClock(from, message));
+  }
+
+  /** A batch goes to the leader and the answer comes back; where either gets lost, its outcome is unknown. */
+  forward(from: Process, to: ActorId, { group, batch }: ForwardedBatch): Promise<Proposed> {
+    return this.call(from, to, ({ streams }) => streams?.onForward(from.host.actor, group, batch));
+  }
+
+  /** Where a process gets the records that its own disk has lost: it asks one peer after the other. */
+  recordSourceOf(from: Process): RecordSource {
+    const fetch: RecordSource['fetch'] = async (group, first, last) => {
+      for (const { actor, stream } of this.hosts.values()) {
+        if (actor === from.host.actor || stream === undefined) continue;
+        try {
+          const records = await this.call(from, actor, ({ groups }) => groups?.onFetch(group, first, last));
+          if (records.length > 0) return records;
+        } catch (error) {
+          if (!(error instanceof FlotillaError)) throw error;
+        }
+      }
+      return [];
+    };
+    return { isAlone: false, fetch };
+  }
+
+  /** `ask` gives undefined where the other process takes no part yet. */
+  private call<Answer>(
+    from: Process,
+    to: ActorId,
+    ask: (peer: Process) => Promise<Answer> | undefined,
+  ): Promise<Answer> {
+    const { network, queue, turns, hosts, answerMs } = this.options;
+    const { actor } = from.host;
+    return new Promise((resolve, reject) => {
+      from.schedule(answerMs, () =>
+        reject(new FlotillaError('OUTCOME_UNKNOWN', 'the link was lost after the request was sent')),
+      );
+      const answer = (settle: () => void): void => {
+        if (!this.isCut(to, actor) && !network.loses()) from.schedule(network.delayMs(), settle);
+      };
+      if (this.isCut(actor, to) || network.loses()) return;
+      queue.after(network.delayMs(), () => {
+        const peer = hosts.get(to);
+        if (peer === undefined) return;
+        turns.inputAfter(0, peer, (process) => {
+          ask(process)?.then(
+            (value) => answer(() => resolve(value)),
+            (error: unknown) => answer(() => reject(error)),
+          );
+        });
+      });
+    });
+  }
+
+  private arrived(letter: Letter): void {
+    const host = this.options.hosts.get(letter.to);
+    if (host === undefined || this.isCut(letter.from, letter.to)) return;
+    this.options.turns.inputAfter(0, host, (process) => {
+      this.options.onReceived?.(letter, process);
+      process.receive(letter);
+    });
+  }
+}

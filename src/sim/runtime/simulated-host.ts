@@ -1,0 +1,109 @@
+import { actorId, type GroupId, type Member, type Random } from '../../base/index.js';
+import { CLUSTER_GROUP, MACHINES } from '../../cluster/index.js';
+import { CLUSTER_KIND } from '../../machine/cluster/index.js';
+import { STREAM_KIND } from '../../machine/stream/index.js';
+import type { Clock, StoredMachine } from '../../raft-group/index.js';
+import { type LevelStorage, type NodeIdentity, openStorage } from '../../storage/index.js';
+import { DEFAULT_GROUP } from '../../stream/index.js';
+import { type LogRecord, type Membership, SPOKEN_VERSIONS } from '../../wire/index.js';
+import { Violation } from '../checks/violation.js';
+import { SimulatedDisk } from './disk.js';
+import { SimulatedDatabase } from './disk-database.js';
+import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
+import { Host } from './process.js';
+import type { EventQueue } from './time.js';
+
+export const CLUSTER_ID = 'c'.repeat(32);
+/** The groups of every node, by the state machines that run on them. */
+export const GROUPS = new Map<GroupId, StoredMachine & { readonly name: string }>([
+  [CLUSTER_GROUP, CLUSTER_KIND],
+  [DEFAULT_GROUP, STREAM_KIND],
+]);
+const INCARNATION = '5'.repeat(32);
+const PATH = '/node';
+
+/**
+ * How much is left of what a host had promised: `whole`, `damaged` (something
+ * was changed on its disk) or `lost` (it has said so, and does not come back).
+ */
+export type Condition = 'whole' | 'damaged' | 'lost';
+
+/** A host with a disk and a clock of its own. */
+export class SimulatedHost extends Host {
+  readonly disk: SimulatedDisk;
+  /** How fast its clock goes. */
+  readonly clockRate: number;
+  condition: Condition = 'whole';
+  private readonly folder: { readonly path: string; readonly groupsPath: string; identity: NodeIdentity };
+
+  constructor(member: Member, queue: EventQueue, random: Random) {
+    super({ ...member, versions: SPOKEN_VERSIONS });
+    this.disk = new SimulatedDisk(queue, random);
+    this.clockRate = 0.8 + 0.4 * random();
+    const node = new SimulatedDirectory();
+    node.make('groups', new SimulatedDirectory());
+    node.sync();
+    this.disk.root.make('node', node);
+    this.disk.root.sync();
+    const { actor, instance } = member;
+    const identity: NodeIdentity = { actor, instance, secret: '', bootCounter: 1, boots: [] };
+    this.folder = { path: PATH, groupsPath: `${PATH}/groups`, identity };
+  }
+
+  /** Opens the server's storage on the disk. `membership`: groups that are not there yet begin with it. */
+  async openStorage(options: {
+    readonly clock: Clock;
+    readonly segmentBytes: number;
+    readonly membership: Membership;
+    readonly onFailure: (error: unknown) => void;
+  }): Promise<LevelStorage> {
+    const { folder, disk } = this;
+    const storage = await openStorage({ ...options, directory: folder, disk, machines: MACHINES });
+    if (folder.identity.clusterId !== undefined) return storage;
+    for (const [group, { name: machine }] of GROUPS)
+      await storage.createGroup({ group, machine, incarnation: INCARNATION, membership: options.membership });
+    folder.identity = { ...folder.identity, clusterId: CLUSTER_ID };
+    return storage;
+  }
+
+  /**
+   * A node that takes part has its open segment whole. Where a record is missing
+   * in it, or is another, the node had to refuse to start: it would lead with a log
+   * that it does not have. (Sealed segments are verified when they are read.)
+   */
+  requireOpenSegmentWhole(group: GroupId, records: readonly LogRecord[]): void {
+    const segments = this.disk.find(`${this.folder.groupsPath}/${group}/segments`);
+    if (!(segments instanceof SimulatedDirectory)) return;
+    const names = [...segments.entries.keys()].sort();
+    const open = names
+      .map((name) => segments.entries.get(name))
+      .findLast((inode) => childOf(inode, 'header') !== undefined);
+    const database = childOf(open, 'db');
+    const header = childOf(open, 'header');
+    if (!(database instanceof SimulatedDatabase) || !(header instanceof SimulatedFile)) return;
+    for (let index = firstIndexOf(header); index <= records.length; index++) {
+      const bytes = database.tables.get(index);
+      const record = records[index - 1];
+      if (bytes !== undefined && record !== undefined && Buffer.compare(bytes, record.bytes) === 0) continue;
+      throw new Violation(
+        'a node refuses a log with a hole',
+        `${this.actor} has started, and record ${index} in its open segment is ` +
+          `${bytes === undefined ? 'missing' : 'damaged'}`,
+      );
+    }
+  }
+}
+
+function childOf(inode: Inode | undefined, name: string): Inode | undefined {
+  return inode instanceof SimulatedDirectory ? inode.entries.get(name) : undefined;
+}
+
+function firstIndexOf(header: SimulatedFile): number {
+  const text = header.content.toString();
+  const { before }: { before: { index: number } } = JSON.parse(text.slice(0, text.indexOf('\n')));
+  return before.index + 1;
+}
+
+export function memberOf(actor: number): Member {
+  return { actor: actorId(actor), instance: String(actor).padStart(32, '0'), address: `node${actor}:3000` };
+}

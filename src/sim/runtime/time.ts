@@ -1,0 +1,89 @@
+import { MinHeap } from '../../base/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
+
+const EPOCH_MS = 1_700_000_000_000;
+
+interface PlannedEvent {
+  readonly atMs: number;
+  readonly sequence: number;
+  readonly run: () => void;
+}
+
+/** Runs something after a while, for as long as the process lives that wants it. */
+export type Schedule = (delayMs: number, run: () => void) => void;
+
+/** Simulated time: what is to happen, in the order of its time, and of its planning where times are equal. */
+export class EventQueue {
+  nowMs = 0;
+  private readonly events = new MinHeap<PlannedEvent>(
+    (left, right) => left.atMs - right.atMs || left.sequence - right.sequence,
+  );
+  private sequence = 0;
+
+  at(atMs: number, run: () => void): void {
+    this.events.push({ atMs: Math.max(atMs, this.nowMs), sequence: this.sequence++, run });
+  }
+
+  after(delayMs: number, run: () => void): void {
+    this.at(this.nowMs + delayMs, run);
+  }
+
+  /** Time of the next event; Infinity where there is none. */
+  get nextMs(): number {
+    return this.events.least?.atMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  runNext(): void {
+    const first = this.events.pop();
+    if (first === undefined) return;
+    this.nowMs = first.atMs;
+    first.run();
+  }
+}
+
+export interface HostClockOptions {
+  readonly queue: EventQueue;
+  readonly schedule: Schedule;
+  /** How fast the monotonic clock goes. */
+  readonly rate: number;
+  /** How far the time of day is ahead. */
+  readonly offsetMs: () => number;
+}
+
+/** A host's clocks: a monotonic one, which goes faster or slower than the others', and a time of day. */
+export class HostClock implements Clock {
+  private readonly options: HostClockOptions;
+  /** A timer never fires before its time: rounding must not make it do so. */
+  private leastMs = 0;
+
+  constructor(options: HostClockOptions) {
+    this.options = options;
+  }
+
+  nowMs(): number {
+    return Math.max(this.leastMs, this.options.queue.nowMs * this.options.rate);
+  }
+
+  utcMs(): number {
+    return EPOCH_MS + Math.floor(this.options.queue.nowMs + this.options.offsetMs());
+  }
+
+  after(delayMs: number, run: () => void): Timer {
+    let cancelled = false;
+    const dueMs = this.nowMs() + delayMs;
+    this.options.schedule(delayMs / this.options.rate, () => {
+      if (cancelled) return;
+      this.leastMs = Math.max(this.leastMs, dueMs);
+      run();
+    });
+    return {
+      cancel: () => {
+        cancelled = true;
+      },
+    };
+  }
+
+  soon(run: () => void): void {
+    this.options.schedule(0, run);
+  }
+}

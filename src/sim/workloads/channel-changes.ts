@@ -1,0 +1,46 @@
+import type { Random } from '../../base/index.js';
+import { channelCommand } from '../../machine/stream/index.js';
+import type { StreamGroup } from '../../stream/index.js';
+import type { Cluster } from '../runtime/cluster.js';
+
+/** In so many runs there are channels. */
+const SHARE = 0.4;
+const NAMES = ['first', 'second', 'SECOND', 'third'];
+
+/** Operators make and delete channels: each node has to know the same ones, however it came by its state. */
+export class ChannelChanges {
+  private readonly cluster: Cluster;
+  private readonly random: Random;
+
+  constructor(cluster: Cluster, random: Random) {
+    this.cluster = cluster;
+    this.random = random;
+  }
+
+  begin(): void {
+    if (this.random() < SHARE) this.next();
+  }
+
+  private next(): void {
+    const { cluster } = this;
+    cluster.after(100 + this.below(1500), () => {
+      if (cluster.calm) return;
+      this.next();
+      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => this.change(stream?.group));
+    });
+  }
+
+  private change(group: StreamGroup | undefined): void {
+    const name = NAMES[this.below(NAMES.length)] ?? '';
+    const filter = { globs: [`/${this.below(9)}/**`], exclude: [], types: [], where: [], ignoreCase: false };
+    const change =
+      this.random() < 0.6 ? ({ action: 'create', name, filter } as const) : ({ action: 'delete', name } as const);
+    group?.execute(channelCommand(group.self, change)).then(() => {
+      this.cluster.figures.channelsChanged++;
+    }, this.cluster.expectRefusal);
+  }
+
+  private below(count: number): number {
+    return Math.floor(this.random() * count);
+  }
+}

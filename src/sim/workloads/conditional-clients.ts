@@ -1,0 +1,81 @@
+import type { Random } from '../../base/index.js';
+import { type AppendCondition, compileConditions, type EventId } from '../../event/index.js';
+import type { Stream } from '../../stream/index.js';
+import { type PackedBody, packBody } from '../../wire/index.js';
+import type { Cluster } from '../runtime/cluster.js';
+
+/** In so many runs there are any: what they append changes the history for all others. */
+const SHARE = 0.5;
+const CLIENTS = 3;
+const NAMES = 12;
+const TYPES = ['', 'made', 'sold'];
+
+/** Producers that append only where something holds, and rivals of each other. */
+export class ConditionalClients {
+  private readonly cluster: Cluster;
+  private readonly random: Random;
+  private nonce = 0;
+  /** The last event that one of them was told of. */
+  private seen: EventId | undefined;
+
+  constructor(cluster: Cluster, random: Random) {
+    this.cluster = cluster;
+    this.random = random;
+  }
+
+  begin(): void {
+    if (this.random() >= SHARE) return;
+    for (let client = 0; client < CLIENTS; client++) this.actSoon();
+  }
+
+  private actSoon(): void {
+    this.cluster.after(5 + this.below(120), () => {
+      if (this.cluster.calm) return;
+      this.actSoon();
+      const host = this.random() < 0.7 ? this.cluster.anyLeader() : this.cluster.any();
+      this.cluster.turns.inputAfter(0, host, ({ stream }) => {
+        if (stream !== undefined) void this.append(stream);
+      });
+    });
+  }
+
+  private async append(stream: Stream): Promise<void> {
+    const { acknowledgements, figures } = this.cluster;
+    const name = this.below(NAMES);
+    const conditions = this.conditionsFor(name);
+    const body = this.newBody(name);
+    acknowledgements.sent(body, conditions);
+    try {
+      const proposed = await stream.submit(body, { conditions });
+      figures.conditionsHeld++;
+      this.seen = { counter: proposed.firstCounter, actor: proposed.actor };
+      this.cluster.defer(() => acknowledgements.acknowledged(body, proposed));
+    } catch (error) {
+      this.cluster.defer(() => acknowledgements.rejected(body, error));
+    }
+  }
+
+  /** Nobody has the name; or nobody has touched it, or its like, since the last event that is known. */
+  private conditionsFor(name: number): AppendCondition[] {
+    const globs = [this.random() < 0.8 ? `/c/${name}` : `/c/${name % 3}*`];
+    if (this.random() < 0.3) return compileConditions([{ globs }]);
+    const types = this.random() < 0.3 ? [TYPES[1 + this.below(2)] ?? ''] : [];
+    return compileConditions([{ globs, types, after: this.seen }]);
+  }
+
+  private newBody(name: number): PackedBody {
+    for (;;) {
+      const event = {
+        namespace: `/c/${name}`,
+        type: TYPES[this.below(TYPES.length)],
+        data: Buffer.from(`conditional ${this.nonce++}`),
+      };
+      const body = packBody([event]);
+      if (this.cluster.acknowledgements.isNew(body)) return body;
+    }
+  }
+
+  private below(count: number): number {
+    return Math.floor(this.random() * count);
+  }
+}

@@ -1,0 +1,281 @@
+import { actorId, counter, finish, LIMITS, present, readUint64, viewOf, type Work } from '../../base/index.js';
+import type { Event, EventId } from '../../event/index.js';
+import { BodyCursor, malformed } from './body-cursor.js';
+
+/**
+ * A batch's body is encoded once, where its events enter, and never again: the same bytes go over links, to disk, into
+ * the cache and out to consumers.
+ *
+ * It is one MessagePack array, version 1, of ten elements, one a column, so that a filter looks at the distinct
+ * namespaces only and an event costs a few reads at known places instead of a decoding of its own:
+ *
+ *     0  version          1
+ *     1  count            number of events, 1 to 65,536
+ *     2  namespaces       array of the distinct ones, in the order of their first appearance
+ *     3  namespace index  bin, per event the position in 2: u8 where there are up to 256, else u16;
+ *                         nil where there is one
+ *     4  data lengths     bin, u32 per event; or one number where all have the same
+ *     5  data             bin, back to back
+ *     6  parents          bin, per event u64 counter and u16 actor, all zero for none; nil where there are none
+ *     7  types            [distinct, index] as 2 and 3, the empty string for none; nil where there are none
+ *     8  content types    likewise
+ *     9  metadata         array, per event nil or [key, value, key, value …]; nil where there is none
+ *
+ * Numbers inside a bin are little-endian. Metadata is sorted by key, by UTF-16 units. Every MessagePack value has its
+ * shortest form, and nothing follows the array. So one batch has one encoding, and a digest of it is one of its events.
+ */
+export const BODY_VERSION = 1;
+export const BODY_COLUMNS = 10;
+export const PARENT_BYTES = 10;
+
+/** What a body holds, a column each; undefined where no event has any. */
+interface Columns {
+  readonly namespaces: TextColumn;
+  /** What all events' data measures, where it is the same; else where each begins and, behind the last, ends. */
+  readonly lengths: number | Float64Array;
+  readonly data: Buffer;
+  readonly parents: DataView | undefined;
+  readonly types: TextColumn | undefined;
+  readonly contentTypes: TextColumn | undefined;
+  /** Per event its keys and values in turn. */
+  readonly metadata: readonly (readonly string[] | undefined)[] | undefined;
+}
+
+/** Texts of which most are alike: the distinct ones, and which of them each event has. */
+export interface TextColumn {
+  readonly distinct: readonly string[];
+  /** Undefined where there is one distinct text. */
+  readonly index: Uint8Array | Uint16Array | undefined;
+}
+
+/** The events of an encoded body, each read at its place when it is asked for. Positions count from 0. */
+export class BodyReader {
+  readonly count: number;
+  readonly columns: Columns;
+
+  constructor(count: number, columns: Columns) {
+    this.count = count;
+    this.columns = columns;
+  }
+
+  /** The distinct namespaces, in the order of their first appearance. */
+  get namespaces(): readonly string[] {
+    return this.columns.namespaces.distinct;
+  }
+
+  /** Position in `namespaces`. */
+  namespaceIndexOf(position: number): number {
+    return this.columns.namespaces.index?.[position] ?? 0;
+  }
+
+  namespaceOf(position: number): string {
+    return textAt(this.columns.namespaces, position);
+  }
+
+  dataLengthOf(position: number): number {
+    const { lengths } = this.columns;
+    return typeof lengths === 'number' ? lengths : offsetOf(lengths, position + 1) - offsetOf(lengths, position);
+  }
+
+  /** A view, no copy. */
+  dataOf(position: number): Uint8Array {
+    const { data, lengths } = this.columns;
+    // A third of the time that subarray takes, which is what decoding consists of.
+    return new Uint8Array(data.buffer, data.byteOffset + offsetOf(lengths, position), this.dataLengthOf(position));
+  }
+
+  parentOf(position: number): EventId | undefined {
+    const { parents } = this.columns;
+    if (parents === undefined) return undefined;
+    const value = readUint64(parents, position * PARENT_BYTES);
+    if (value === 0) return undefined;
+    return { counter: counter(value), actor: actorId(parents.getUint16(position * PARENT_BYTES + 8, true)) };
+  }
+
+  typeOf(position: number): string | undefined {
+    const { types } = this.columns;
+    return types === undefined ? undefined : textAt(types, position) || undefined;
+  }
+
+  contentTypeOf(position: number): string | undefined {
+    const { contentTypes } = this.columns;
+    return contentTypes === undefined ? undefined : textAt(contentTypes, position) || undefined;
+  }
+
+  metadataOf(position: number): ReadonlyMap<string, string> | undefined {
+    const pairs = this.columns.metadata?.[position];
+    if (pairs === undefined) return undefined;
+    const metadata = new Map<string, string>();
+    for (let at = 0; at < pairs.length; at += 2) metadata.set(pairs[at] ?? '', pairs[at + 1] ?? '');
+    return metadata;
+  }
+
+  /** The whole event: its id and time are not in the body. */
+  eventAt(position: number, id: EventId, timestampMs: number): Event {
+    return {
+      id,
+      parentId: this.parentOf(position),
+      namespace: this.namespaceOf(position),
+      timestampMs,
+      data: this.dataOf(position),
+      type: this.typeOf(position),
+      contentType: this.contentTypeOf(position),
+      metadata: this.metadataOf(position),
+    };
+  }
+}
+
+function textAt(column: TextColumn, position: number): string {
+  return present(column.distinct[column.index?.[position] ?? 0], 'the index was checked when the body was opened');
+}
+
+function offsetOf(lengths: Columns['lengths'], position: number): number {
+  return typeof lengths === 'number' ? lengths * position : (lengths[position] ?? 0);
+}
+
+/**
+ * Opens a body and checks its whole structure, so that no later read can fail. Throws INVALID_ARGUMENT, whatever the
+ * bytes. What the columns say is the business of `checkPackedBody`, where a body enters.
+ */
+export function openBody(body: Uint8Array): BodyReader {
+  return finish(openingBody(body));
+}
+
+/** {@link openBody}, with places to interrupt it. */
+export function* openingBody(body: Uint8Array): Work<BodyReader> {
+  const cursor = new BodyCursor(body);
+  if (cursor.array('it', BODY_COLUMNS) !== BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
+  const version = cursor.number('version');
+  if (version !== BODY_VERSION)
+    throw malformed(`it has version ${version}, and this is known of version ${BODY_VERSION} only`);
+  const count = cursor.number('count');
+  if (count < 1 || count > LIMITS.eventsPerBatch)
+    throw malformed(`it has ${count} events, where 1 to ${LIMITS.eventsPerBatch} may be`);
+  const namespaces = yield* readTexts(cursor, count, 'namespaces');
+  const lengths = readLengths(cursor, count);
+  const data = cursor.binary('data');
+  if (data.byteLength !== offsetOf(lengths, count))
+    throw malformed(`it has ${data.byteLength} bytes of data where the lengths add up to ${offsetOf(lengths, count)}`);
+  const parents = cursor.skipNil() ? undefined : readParents(cursor, count);
+  const types = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'types');
+  const contentTypes = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'content types');
+  const metadata = cursor.skipNil() ? undefined : yield* readMetadata(cursor, count);
+  cursor.end();
+  return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata });
+}
+
+/** The distinct namespaces of a checked body, without a look at the rest. */
+export function namespacesIn(body: Uint8Array): string[] {
+  const cursor = cursorAtNamespaces(body);
+  return Array.from({ length: cursor.array('namespaces', LIMITS.eventsPerBatch) }, () => cursor.text('namespaces'));
+}
+
+/** Whether some events of a checked body have no namespace. It looks at the first columns only. */
+export function isNameless(body: Uint8Array): boolean {
+  const cursor = cursorAtNamespaces(body);
+  for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
+    if (cursor.skipText('namespaces') === 0) return true;
+  return false;
+}
+
+function cursorAtNamespaces(body: Uint8Array): BodyCursor {
+  const cursor = new BodyCursor(body);
+  cursor.array('it', BODY_COLUMNS);
+  cursor.number('version');
+  cursor.number('count');
+  return cursor;
+}
+
+/** So many texts are read without an interruption. */
+const TEXTS_AT_ONCE = 256;
+
+function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
+  const length = cursor.array(what, count);
+  if (length === 0) throw malformed(`${what} is empty`);
+  const distinct: string[] = [];
+  while (distinct.length < length) {
+    distinct.push(cursor.text(what));
+    if (distinct.length % TEXTS_AT_ONCE === 0) yield;
+  }
+  if (length > 1) return { distinct, index: readIndex(cursor, count, length, what) };
+  if (!cursor.skipNil()) throw malformed(`${what} has one distinct text and an index`);
+  return { distinct, index: undefined };
+}
+
+function* readPair(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
+  if (cursor.array(what, 2) !== 2) throw malformed(`${what} is not a pair`);
+  return yield* readTexts(cursor, count, what);
+}
+
+function readIndex(cursor: BodyCursor, count: number, distinct: number, what: string): Uint8Array | Uint16Array {
+  const isWide = distinct > 2 ** 8;
+  const column = readColumn(cursor, count, isWide ? 2 : 1, `index of ${what}`);
+  const index = isWide ? readUint16s(column, count) : column;
+  let max = 0;
+  for (let at = 0; at < count; at++) max = Math.max(max, index[at] ?? 0);
+  if (max >= distinct) throw malformed(`index of ${what} points to text ${max} of ${distinct}`);
+  return index;
+}
+
+/** `width` bytes for each event. */
+function readColumn(cursor: BodyCursor, count: number, width: number, what: string): Buffer {
+  const column = cursor.binary(what);
+  if (column.byteLength === count * width) return column;
+  throw malformed(`${what}: ${column.byteLength} bytes for ${count} events`);
+}
+
+/** Columns stand at odd offsets: a typed array over them isn't possible. */
+function readUint16s(column: Uint8Array, count: number): Uint16Array {
+  const values = new Uint16Array(count);
+  const view = viewOf(column);
+  for (let at = 0; at < count; at++) values[at] = view.getUint16(at * 2, true);
+  return values;
+}
+
+function readLengths(cursor: BodyCursor, count: number): Columns['lengths'] {
+  if (!cursor.nextIsBinary()) return cursor.number('data lengths');
+  const view = viewOf(readColumn(cursor, count, 4, 'data lengths'));
+  // Not 32 bits: the sum of a hostile column must not wrap around to the right one.
+  const offsets = new Float64Array(count + 1);
+  let offset = 0;
+  for (let at = 0; at < count; at++) {
+    offset += view.getUint32(at * 4, true);
+    offsets[at + 1] = offset;
+  }
+  return offsets;
+}
+
+function readParents(cursor: BodyCursor, count: number): DataView {
+  const view = viewOf(readColumn(cursor, count, PARENT_BYTES, 'parents'));
+  for (let event = 0; event < count; event++) {
+    const counterValue = readUint64(view, event * PARENT_BYTES);
+    const actorValue = view.getUint16(event * PARENT_BYTES + 8, true);
+    if (counterValue > LIMITS.counterMax || (counterValue === 0) !== (actorValue === 0))
+      throw malformed(`the parent of event ${event} is ${counterValue}.${actorValue}, which is not an event id`);
+  }
+  return view;
+}
+
+function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Columns['metadata']>> {
+  if (cursor.array('metadata', count) !== count) throw malformed(`metadata is not that of ${count} events`);
+  const events: (readonly string[] | undefined)[] = [];
+  let texts = 0;
+  for (let at = 0; at < count; at++) {
+    const pairs = cursor.skipNil() ? undefined : readPairs(cursor);
+    events.push(pairs);
+    texts += 1 + (pairs?.length ?? 0);
+    if (texts < TEXTS_AT_ONCE) continue;
+    texts = 0;
+    yield;
+  }
+  return events;
+}
+
+function readPairs(cursor: BodyCursor): readonly string[] {
+  // Every pair but one has a key of at least one byte, so this is more than the attributes of an event can hold.
+  const length = cursor.array('metadata', 2 * (LIMITS.attributeBytes + 1));
+  if (length === 0 || length % 2 !== 0) throw malformed(`metadata of an event has ${length} keys and values`);
+  const pairs: string[] = [];
+  for (let at = 0; at < length; at++) pairs.push(cursor.text('metadata'));
+  return pairs;
+}

@@ -1,0 +1,86 @@
+import { Packr } from 'msgpackr';
+import { messageOf } from '../../base/index.js';
+
+/** How values become bytes, and bytes values. Both throw anything where there is no such form. */
+interface Codec {
+  encode(value: unknown): Uint8Array;
+  decode(data: Uint8Array): unknown;
+}
+
+/** Without records, whose definitions a reader would keep from one text to the next. */
+const packr = new Packr({ useRecords: false, moreTypes: false, bundleStrings: false });
+/** U+FEFF in front is a mark of the encoding to JSON and other texts. */
+const utf8 = new TextDecoder('utf-8', { fatal: true });
+
+const JSON_TEXT: Codec = {
+  encode(value) {
+    // Of a Map, an ArrayBuffer or a promise JSON.stringify makes an empty object, and says nothing.
+    const kind = Object.prototype.toString.call(value).slice(8, -1);
+    const hasForm = typeof value !== 'object' || value === null || 'toJSON' in value;
+    if (!hasForm && kind !== 'Object' && kind !== 'Array') throw new TypeError(`it is a ${kind}`);
+    const text: string | undefined = JSON.stringify(value);
+    if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
+    return Buffer.from(text, 'utf8');
+  },
+  decode: (data) => JSON.parse(utf8.decode(data)),
+};
+
+const MESSAGE_PACK: Codec = {
+  // What the packer returns is part of a larger buffer, which it would keep alive.
+  encode: (value) => Uint8Array.from(packr.pack(value)),
+  decode: (data) => packr.unpack(data),
+};
+
+const TEXT: Codec = {
+  encode(value) {
+    if (typeof value !== 'string') throw new TypeError('it is no string');
+    return Buffer.from(value, 'utf8');
+  },
+  decode: (data) => utf8.decode(data),
+};
+
+const BYTES: Codec = {
+  encode(value) {
+    if (!(value instanceof Uint8Array)) throw new TypeError('it is no Uint8Array');
+    return value;
+  },
+  decode: (data) => data,
+};
+
+/** JSON, MessagePack and texts; whatever else there is stays bytes. */
+function codecOf(contentType: string): Codec {
+  if (isJsonType(contentType)) return JSON_TEXT;
+  const [type, subtype] = partsOf(contentType);
+  if (/^(x-|vnd\.)?msgpack$/.test(subtype)) return MESSAGE_PACK;
+  return type === 'text' ? TEXT : BYTES;
+}
+
+/** Whether data of this MIME type is JSON: `application/json`, or one that ends in `+json`. */
+export function isJsonType(contentType: string): boolean {
+  const [, subtype] = partsOf(contentType);
+  return subtype === 'json' || subtype.endsWith('+json');
+}
+
+function partsOf(contentType: string): readonly [string, string] {
+  const [whole = ''] = contentType.toLowerCase().split(';', 1);
+  const [type = '', subtype = ''] = whole.trim().split('/');
+  return [type, subtype];
+}
+
+/** A value as the data of an event of this MIME type. Throws a TypeError that says why it has no such form. */
+export function encodePayload(value: unknown, contentType: string): Uint8Array {
+  try {
+    return codecOf(contentType).encode(value);
+  } catch (error) {
+    throw new TypeError(`it can't be written as ${contentType}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/** The opposite. Throws a TypeError where the data is not what its type says. */
+export function decodePayload(data: Uint8Array, contentType: string): unknown {
+  try {
+    return codecOf(contentType).decode(data);
+  } catch (error) {
+    throw new TypeError(`it can't be read as ${contentType}: ${messageOf(error)}`, { cause: error });
+  }
+}

@@ -1,0 +1,51 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import { compileNamespaces, type NamespaceFilter, type NamespaceTerms } from '../../event/index.js';
+import { compileCondition, type EventCondition } from './event-condition.js';
+
+/** Which events are wanted, wherever some are selected. What is left out wants all. */
+export interface FilterTerms extends NamespaceTerms {
+  /** Any of these. */
+  readonly types?: readonly string[] | undefined;
+  /** All of these, each `FIELD OP VALUE`: see {@link compileCondition}. */
+  readonly where?: readonly string[] | undefined;
+}
+
+export interface Filter {
+  readonly namespaces: NamespaceFilter;
+  /** Undefined where an event's namespace says all. */
+  readonly condition?: EventCondition | undefined;
+}
+
+/** Throws INVALID_ARGUMENT, which names the term that is wrong, such as `where[2]`. */
+export function compileFilter(terms: FilterTerms): Filter {
+  checkCount(terms);
+  const namespaces = compileNamespaces(terms);
+  checkBytes(terms);
+  const { types = [], where = [] } = terms;
+  const conditions = where.map((term, at) => compileCondition(term, `where[${at}]`));
+  if (types.length === 0 && conditions.length === 0) return { namespaces };
+  return {
+    namespaces,
+    *condition(event) {
+      if (types.length > 0 && !types.includes(event.type ?? '')) return false;
+      for (const holds of conditions) if (!(yield* holds(event))) return false;
+      return true;
+    },
+  };
+}
+
+function checkCount(terms: FilterTerms): void {
+  const { length } = textsOf(terms);
+  if (length <= LIMITS.filterTerms) return;
+  throw invalidArgument(`filter: it has ${length} terms, more than the ${LIMITS.filterTerms} that it may have`);
+}
+
+function checkBytes(terms: FilterTerms): void {
+  const bytes = textsOf(terms).reduce((sum, text) => sum + Buffer.byteLength(text), 0);
+  if (bytes <= LIMITS.filterBytes) return;
+  throw invalidArgument(`filter: it takes ${bytes} bytes, more than the ${LIMITS.filterBytes} that it may take`);
+}
+
+function textsOf({ globs = [], exclude = [], types = [], where = [] }: FilterTerms): string[] {
+  return [...globs, ...exclude, ...types, ...where];
+}

@@ -1,0 +1,48 @@
+import type { Work } from '../../base/index.js';
+
+/** So many characters are compared without an interruption. */
+const STEPS_AT_ONCE = 64 * 1024;
+
+/**
+ * Whether a text matches a pattern of SQL's LIKE: `%` stands for any characters, `_` for one, and a backslash takes the
+ * next one literally. Steps: at most the text's length times the pattern's.
+ */
+export function* matchesLike(text: string, pattern: readonly LikeToken[]): Work<boolean> {
+  let at = 0;
+  let next = 0;
+  // Where the last "%" stands, and where what comes behind it was tried last: only that is ever tried again.
+  let percent = -1;
+  let retry = 0;
+  for (let steps = 1; at < text.length; steps++) {
+    if (steps % STEPS_AT_ONCE === 0) yield;
+    const token = pattern[next];
+    const length = (text.codePointAt(at) ?? 0) > 0xffff ? 2 : 1;
+    if (token === 'any') {
+      percent = next++;
+      retry = at;
+    } else if (token === 'one' || (token !== undefined && token.character === text.slice(at, at + length))) {
+      at += length;
+      next++;
+    } else if (percent !== -1) {
+      retry += (text.codePointAt(retry) ?? 0) > 0xffff ? 2 : 1;
+      at = retry;
+      next = percent + 1;
+    } else return false;
+  }
+  return pattern.slice(next).every((token) => token === 'any');
+}
+
+/** `any`: a `%`; `one`: a `_`. */
+export type LikeToken = 'any' | 'one' | { readonly character: string };
+
+export function parseLike(pattern: string): LikeToken[] {
+  const tokens: LikeToken[] = [];
+  const characters = [...pattern];
+  for (let at = 0; at < characters.length; at++) {
+    const character = characters[at] ?? '';
+    if (character === '%') tokens.push('any');
+    else if (character === '_') tokens.push('one');
+    else tokens.push({ character: character === '\\' ? (characters[++at] ?? character) : character });
+  }
+  return tokens;
+}

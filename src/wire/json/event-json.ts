@@ -1,0 +1,209 @@
+import { isUtf8 } from 'node:buffer';
+import { invalidArgument, messageOf } from '../../base/index.js';
+import {
+  type Event,
+  type EventId,
+  excerpt,
+  formatEventId,
+  type NewEvent,
+  type NonDurableEvent,
+  parseEventId,
+} from '../../event/index.js';
+import { repeatedKey } from './json-keys.js';
+
+/**
+ * An event as JSON knows it, its keys in this order. Data that is not UTF-8, or of control characters by the ten
+ * thousand, has the last one, empty data neither.
+ */
+export interface EventJson {
+  readonly id: string;
+  readonly parentId?: string;
+  readonly namespace: string;
+  /** ISO 8601 with milliseconds, UTC. */
+  readonly timestamp: string;
+  readonly type?: string;
+  readonly contentType?: string;
+  readonly metadata?: Readonly<Record<string, string>>;
+  readonly data?: string;
+  readonly dataBase64?: string;
+}
+
+/** An event that is not stored. */
+export interface NonDurableEventJson extends Omit<EventJson, 'id'> {
+  readonly durable: false;
+}
+
+export function eventToJson(event: Event): EventJson {
+  return { id: formatEventId(event.id), ...contentToJson(event) };
+}
+
+export function nonDurableToJson(event: NonDurableEvent): NonDurableEventJson {
+  return { durable: false, ...contentToJson(event) };
+}
+
+function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
+  return {
+    ...(event.parentId === undefined ? {} : { parentId: formatEventId(event.parentId) }),
+    namespace: event.namespace,
+    timestamp: new Date(event.timestampMs).toISOString(),
+    ...(event.type === undefined ? {} : { type: event.type }),
+    ...(event.contentType === undefined ? {} : { contentType: event.contentType }),
+    // fromEntries makes even of "__proto__" a key like any other.
+    ...(event.metadata === undefined ? {} : { metadata: Object.fromEntries(event.metadata) }),
+    ...dataToJson(event.data),
+  };
+}
+
+function dataToJson(data: Uint8Array): { data?: string; dataBase64?: string } {
+  if (data.byteLength === 0) return {};
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+  return isUtf8(bytes) && !swellsInJson(bytes)
+    ? { data: bytes.toString('utf8') }
+    : { dataBase64: bytes.toString('base64') };
+}
+
+/** Text is easier to read and to search: it gives way only where base64 saves more than this. */
+const BASE64_SAVES_BYTES = 64 * 1024;
+
+/**
+ * Whether text is so full of control characters, which JSON writes in six bytes each, that base64 is much shorter.
+ * Quotes and backslashes, of which JSON within JSON is full, do not count: they take two.
+ */
+function swellsInJson(bytes: Uint8Array): boolean {
+  const allowed = BASE64_SAVES_BYTES + bytes.length / 3;
+  if (bytes.length * 5 <= allowed) return false;
+  let controls = 0;
+  for (const byte of bytes) if (byte < 0x20 && (byte < 0x08 || byte > 0x0d || byte === 0x0b)) controls++;
+  return controls * 5 > allowed;
+}
+
+/** Every key of an export; an event's id and time are given anew. */
+const KEYS = ['id', 'parentId', 'namespace', 'timestamp', 'type', 'contentType', 'metadata', 'data', 'dataBase64'];
+
+/**
+ * Reads one line of JSON as an event to append; still to be checked by `checkNewEvent`. A line without a namespace
+ * takes `defaultNamespace`. Throws INVALID_ARGUMENT, which names `field`, such as `line 3`, and the key.
+ */
+export function newEventFromJson(line: string, field: string, defaultNamespace?: string): NewEvent {
+  return newEventOf(parseRecord(line, field), field, defaultNamespace);
+}
+
+/** An event that somebody has sent, and whether it is to be stored. */
+export interface SentEvent {
+  readonly event: NewEvent;
+  readonly isDurable: boolean;
+}
+
+/** Like {@link newEventFromJson}, with one key more: `durable`. */
+export function sentEventFromJson(line: string, field: string): SentEvent {
+  return sentEventOf(parseRecord(line, field), field);
+}
+
+/** The same, of what was parsed already. */
+export function sentEventFromValue(value: unknown, field: string): SentEvent {
+  return sentEventOf(recordOf(value, field), field);
+}
+
+function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
+  const isDurable = record.get('durable') ?? true;
+  if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: it must be true or false`);
+  record.delete('durable');
+  // The stream decides what becomes of an event without a namespace: it may keep dead letters.
+  return { event: newEventOf(record, field, ''), isDurable };
+}
+
+/** Like {@link newEventFromJson}, with the id that the event had; undefined where the line tells of none. */
+export function exportedEventFromJson(line: string, field: string): { id: EventId | undefined; event: NewEvent } {
+  const record = parseRecord(line, field);
+  return { id: idOf(record, 'id', field), event: newEventOf(record, field) };
+}
+
+function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
+  for (const key of record.keys()) {
+    if (!KEYS.includes(key))
+      throw invalidArgument(`${field}: the key ${excerpt(key)} is unknown: write ${KEYS.join(', ')}`);
+  }
+  const namespace = textOf(record, 'namespace', field) ?? defaultNamespace;
+  if (namespace === undefined) throw invalidArgument(`${field}.namespace: it is missing`);
+  return {
+    namespace,
+    parentId: idOf(record, 'parentId', field),
+    type: textOf(record, 'type', field),
+    contentType: textOf(record, 'contentType', field),
+    metadata: metadataOf(record, field),
+    data: dataOf(record, field),
+  };
+}
+
+/** The keys and values of an object, each key there once. Throws INVALID_ARGUMENT. */
+export function parseRecord(line: string, field: string): Map<string, unknown> {
+  let value: unknown;
+  try {
+    value = JSON.parse(line);
+  } catch (error) {
+    throw invalidArgument(`${field}: not JSON: ${messageOf(error)}`, { cause: error });
+  }
+  const record = recordOf(value, field);
+  // Data is a string here: what it holds, JSON or not, is the producer's own.
+  const repeated = repeatedKey(line);
+  if (repeated !== undefined)
+    throw invalidArgument(`${field}: the key ${excerpt(repeated)} is there twice, and only one could count`);
+  return record;
+}
+
+function recordOf(value: unknown, field: string): Map<string, unknown> {
+  if (!isRecord(value)) throw invalidArgument(`${field}: not a JSON object`);
+  return new Map(Object.entries(value));
+}
+
+function idOf(record: ReadonlyMap<string, unknown>, key: string, field: string): EventId | undefined {
+  const text = textOf(record, key, field);
+  return text === undefined ? undefined : parseEventId(text, `${field}.${key}`);
+}
+
+function textOf(record: ReadonlyMap<string, unknown>, key: string, field: string): string | undefined {
+  const value = record.get(key);
+  if (value !== undefined && typeof value !== 'string') throw invalidArgument(`${field}.${key}: it must be a string`);
+  return value;
+}
+
+function metadataOf(record: ReadonlyMap<string, unknown>, field: string): ReadonlyMap<string, string> | undefined {
+  const value = record.get('metadata');
+  if (value === undefined) return undefined;
+  if (!isRecord(value)) throw invalidArgument(`${field}.metadata: it must be an object of strings`);
+  const metadata = new Map<string, string>();
+  for (const [key, text] of Object.entries(value)) {
+    if (typeof text !== 'string')
+      throw invalidArgument(`${field}.metadata: the value of ${excerpt(key)} must be a string`);
+    metadata.set(key, text);
+  }
+  return metadata.size === 0 ? undefined : metadata;
+}
+
+function dataOf(record: ReadonlyMap<string, unknown>, field: string): Uint8Array {
+  const text = textOf(record, 'data', field);
+  const base64 = textOf(record, 'dataBase64', field);
+  if (text !== undefined && base64 !== undefined)
+    throw invalidArgument(`${field}: data and dataBase64 are given; write one of them`);
+  return base64 === undefined ? bytesOfText(text ?? '', `${field}.data`) : bytesOfBase64(base64, `${field}.dataBase64`);
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function bytesOfBase64(base64: string, field: string): Uint8Array {
+  const bytes = Buffer.from(base64, 'base64');
+  // Node skips what is not Base64; only what comes out the same was that.
+  if (bytes.toString('base64') !== base64) throw invalidArgument(`${field}: it is not Base64 with its padding`);
+  return bytes;
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function bytesOfText(text: string, field: string): Uint8Array {
+  const bytes = Buffer.from(text, 'utf8');
+  if (bytes.toString('utf8') !== text)
+    throw invalidArgument(`${field}: it holds a lone surrogate, which is not Unicode text`);
+  return bytes;
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,122 @@
+import type { Work } from '../../base/index.js';
+
+/** What a place in a JSON text may hold that can be compared. */
+export type JsonScalar = string | number | boolean | null;
+
+/** An object or an array that is open. */
+interface Container {
+  readonly isObject: boolean;
+  /** Whether it stands on the path. */
+  readonly isOnPath: boolean;
+  /** Position of an array's next element. */
+  next: number;
+}
+
+/** A text nested more deeply is taken for none. */
+const DEPTH_MAX = 1000;
+/** So many characters are gone through without an interruption. */
+const CHARACTERS_AT_ONCE = 64 * 1024;
+
+const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+const ESCAPE = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
+const LITERALS = ['true', 'false', 'null'];
+
+/**
+ * The value at a path of a JSON text (RFC 8259): keys, and positions in arrays. Undefined where the text is no JSON, or
+ * has no such value there; an object or an array is none. Of a key that comes twice the last counts, as in JSON.parse,
+ * which takes up to a second for a text of 1 MiB, as nothing can interrupt it: here nothing is made of the rest.
+ */
+export function* jsonValueAt(text: string, path: readonly string[]): Work<JsonScalar | undefined> {
+  const open: Container[] = [];
+  let found: JsonScalar | undefined;
+  let isOnPath = true;
+  let at = 0;
+  let rested = 0;
+  for (;;) {
+    if (at - rested > CHARACTERS_AT_ONCE) {
+      rested = at;
+      yield;
+    }
+    at = spaceEnd(text, at);
+    const first = text[at];
+    if ((first === '{' || first === '[') && open.length < DEPTH_MAX) {
+      open.push({ isObject: first === '{', isOnPath, next: 0 });
+      at = spaceEnd(text, at + 1);
+      if (text[at] !== closeOf(open)) {
+        at = enter();
+        if (at === -1) return undefined;
+        continue;
+      }
+    } else {
+      const end = scalarEnd(text, at);
+      if (end === -1) return undefined;
+      if (isOnPath && open.length === path.length) found = JSON.parse(text.slice(at, end)) as JsonScalar;
+      at = spaceEnd(text, end);
+    }
+    // A value has ended, or stands empty at its close; whatever ends with it ends, too.
+    while (open.length > 0 && text[at] === closeOf(open)) {
+      open.pop();
+      at = spaceEnd(text, at + 1);
+    }
+    if (open.length === 0) return at === text.length ? found : undefined;
+    if (text[at] !== ',') return undefined;
+    at = enter(at + 1);
+    if (at === -1) return undefined;
+  }
+
+  /** Goes to the next value of the innermost container; returns where it begins, or -1. */
+  function enter(from = at): number {
+    const container = open.at(-1);
+    const wanted = path[open.length - 1];
+    if (container === undefined) return -1;
+    if (!container.isObject) {
+      isOnPath = container.isOnPath && wanted === String(container.next++);
+      return from;
+    }
+    const keyAt = spaceEnd(text, from);
+    const keyEnd = stringEnd(text, keyAt);
+    if (keyEnd === -1) return -1;
+    isOnPath = container.isOnPath && wanted !== undefined && JSON.parse(text.slice(keyAt, keyEnd)) === wanted;
+    if (isOnPath) found = undefined;
+    const colon = spaceEnd(text, keyEnd);
+    return text[colon] === ':' ? colon + 1 : -1;
+  }
+}
+
+function closeOf(open: readonly Container[]): string {
+  return open.at(-1)?.isObject === true ? '}' : ']';
+}
+
+function spaceEnd(text: string, start: number): number {
+  for (let at = start; ; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit !== 0x20 && unit !== 0x0a && unit !== 0x0d && unit !== 0x09) return at;
+  }
+}
+
+/** Where the string, number or literal at `start` ends; -1 where there is none. */
+function scalarEnd(text: string, start: number): number {
+  if (text[start] === '"') return stringEnd(text, start);
+  const literal = LITERALS.find((word) => text.startsWith(word, start));
+  return literal === undefined ? matchEnd(NUMBER, text, start) : start + literal.length;
+}
+
+function stringEnd(text: string, start: number): number {
+  if (text[start] !== '"') return -1;
+  for (let at = start + 1; at < text.length; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit === 0x22) return at + 1;
+    if (unit < 0x20) return -1;
+    if (unit !== 0x5c) continue;
+    const end = matchEnd(ESCAPE, text, at);
+    if (end === -1) return -1;
+    at = end - 1;
+  }
+  return -1;
+}
+
+/** Where what a sticky expression finds at `start` ends; -1 where it finds nothing. */
+function matchEnd(expression: RegExp, text: string, start: number): number {
+  expression.lastIndex = start;
+  return expression.test(text) ? expression.lastIndex : -1;
+}

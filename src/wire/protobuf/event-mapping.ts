@@ -1,0 +1,125 @@
+import { invalidArgument, logIndex } from '../../base/index.js';
+import {
+  type ConditionTerms,
+  type Event,
+  type EventAttributes,
+  type EventId,
+  formatEventId,
+  type NewEvent,
+  NO_PRODUCER,
+  type NonDurableEvent,
+  type ProducerStamp,
+  parseEventId,
+} from '../../event/index.js';
+import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
+import type * as proto from './proto.js';
+
+/** A plain event as it came in, for `checkNewEvent`. A wrong parent id is INVALID_ARGUMENT and names `field`. */
+export function newEventFromProto(message: proto.NewEvent, field: string): NewEvent {
+  return {
+    namespace: message.namespace,
+    data: message.data,
+    parentId: message.parentId === '' ? undefined : parseEventId(message.parentId, `${field}.parent_id`),
+    ...attributesOf(message),
+  };
+}
+
+/** One that is not stored has no id. */
+export function eventToProto(event: Event | NonDurableEvent): proto.Event {
+  return {
+    id: 'id' in event ? formatEventId(event.id) : '',
+    parentId: event.parentId === undefined ? '' : formatEventId(event.parentId),
+    namespace: event.namespace,
+    timestampMs: event.timestampMs,
+    data: event.data,
+    type: event.type ?? '',
+    contentType: event.contentType ?? '',
+    metadata: new Map(event.metadata),
+  };
+}
+
+/** An event that a node sent, and that is stored. Throws INVALID_ARGUMENT where no node of this version would. */
+export function eventFromProto(message: proto.Event): Event {
+  return { id: parseEventId(message.id, 'event.id'), ...nonDurableFromProto(message) };
+}
+
+/** The same of one that is not. */
+export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
+  if (Math.abs(message.timestampMs) > LATEST_TIMESTAMP_MS) {
+    throw invalidArgument(`event.timestamp_ms: ${message.timestampMs} is not a time`);
+  }
+  return {
+    parentId: message.parentId === '' ? undefined : parseEventId(message.parentId, 'event.parent_id'),
+    namespace: message.namespace,
+    timestampMs: message.timestampMs,
+    data: message.data,
+    ...attributesOf(message),
+  };
+}
+
+/** On the wire an empty field is an absent one. */
+function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Required<EventAttributes> {
+  const { type, contentType, metadata } = message;
+  return {
+    type: type || undefined,
+    contentType: contentType || undefined,
+    metadata: metadata.size === 0 ? undefined : metadata,
+  };
+}
+
+/** Throws INVALID_ARGUMENT where an id is none. */
+export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
+  return messages.map(({ globs, exclude, types, after }, at) => ({
+    globs,
+    exclude,
+    types,
+    after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
+  }));
+}
+
+export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.AppendCondition[] {
+  return conditions.map(({ globs, exclude = [], types = [], after }) => ({
+    globs: [...globs],
+    exclude: [...exclude],
+    types: [...types],
+    after: after === undefined ? '' : formatEventId(after),
+  }));
+}
+
+/** What a producer holds, with its ids as they are in our own types. */
+interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters'> {
+  readonly firstId: EventId;
+  readonly lastId: EventId;
+  readonly deadLetters: readonly number[];
+}
+
+export function receiptToProto(receipt: EventReceipt): proto.Receipt {
+  const { firstId, lastId, deadLetters } = receipt;
+  return { ...receipt, firstId: formatEventId(firstId), lastId: formatEventId(lastId), deadLetters: [...deadLetters] };
+}
+
+/** A stamp on its way to another node; absent for a batch that has none. */
+export function stampToProto(stamp: ProducerStamp): proto.ProducerStamp | undefined {
+  const { producer: producerId, epoch, sequence, bornAfter = 0 } = stamp;
+  return producerId === 0 ? undefined : { producerId, epoch, sequence, incarnation: '', firstSentMsAgo: 0, bornAfter };
+}
+
+/** The inverse of {@link stampToProto}. Throws INVALID_ARGUMENT where a number is missing. */
+export function stampFromPeer(message: proto.ProducerStamp | undefined): ProducerStamp {
+  return message === undefined ? NO_PRODUCER : { bornAfter: logIndex(message.bornAfter), ...stampFromProto(message) };
+}
+
+/** The stamp of a client's batch. Throws INVALID_ARGUMENT where a number is missing. */
+export function stampFromProto(message: proto.ProducerStamp | undefined): ProducerStamp {
+  if (message === undefined) return NO_PRODUCER;
+  for (const field of ['producerId', 'epoch', 'sequence'] as const) {
+    if (message[field] === 0) throw invalidArgument(MISSING[field]);
+  }
+  return { producer: message.producerId, epoch: message.epoch, sequence: message.sequence };
+}
+
+const MISSING = {
+  producerId: 'producer.producer_id: is missing; make up a random number of 53 bits, or take that of OpenProducer',
+  epoch: 'producer.epoch: is missing; write 1, or take that of OpenProducer',
+  sequence: 'producer.sequence: is missing; number the batches from 1 on, or from the one behind last_sequence',
+} as const;

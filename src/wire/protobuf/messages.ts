@@ -1,0 +1,115 @@
+import { gunzipSync, inflateSync } from 'node:zlib';
+import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import { type FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
+import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
+
+/** A writer that held a longer message gives up its memory. */
+const KEPT_BYTES = 512 * 1024;
+
+let kept: BinaryWriter | undefined;
+
+/**
+ * The bytes of a message, in memory of their own. One writer serves all messages: a new one grows by doubling, and what
+ * it outgrows is as much as the message again, and more, for V8 to collect.
+ */
+export function encodeMessage<T>(type: { encode(message: T, writer: BinaryWriter): BinaryWriter }, message: T): Buffer {
+  const writer = kept ?? new BinaryWriter();
+  // One that failed halfway is of no more use.
+  kept = undefined;
+  const bytes = type.encode(message, writer).finish();
+  if (bytes.byteLength <= KEPT_BYTES) kept = writer;
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const decodeUtf8 = (bytes: Uint8Array): string => strictUtf8.decode(bytes);
+
+/** A generated message type. */
+interface Decodes<T> {
+  decode(input: BinaryReader): T;
+}
+
+/**
+ * Decodes a protobuf message that someone else wrote, strictly: text that is no UTF-8, a 64-bit number above 2^53, a
+ * cut message or bytes after its end are refused with INVALID_ARGUMENT instead of being replaced, rounded or ignored.
+ * What a node takes in goes through `scanMessage` before.
+ */
+export function decodeMessage<T>(type: Decodes<T>, bytes: Uint8Array): T {
+  return decode(type, new BinaryReader(bytes, decodeUtf8));
+}
+
+/** The same for a message that `scanMessage` let through: what is above 2^53 - 1 there means no limit. */
+export function decodeScanned<T>(type: Decodes<T>, bytes: Uint8Array): T {
+  return decode(type, new SaturatingReader(bytes, decodeUtf8));
+}
+
+function decode<T>(type: Decodes<T>, reader: BinaryReader): T {
+  let message: T;
+  try {
+    message = type.decode(reader);
+  } catch (error) {
+    throw malformedMessage(messageOf(error), error);
+  }
+  // The generated decoder stops without complaint at a tag that can't be one.
+  if (reader.pos !== reader.len)
+    throw malformedMessage(`${reader.len - reader.pos} bytes at its end belong to no field`);
+  return message;
+}
+
+class SaturatingReader extends BinaryReader {
+  override int64(): bigint | string {
+    const value = super.int64();
+    if (typeof value === 'string' || value <= Number.MAX_SAFE_INTEGER) return value;
+    return BigInt(Number.MAX_SAFE_INTEGER);
+  }
+}
+
+const MALFORMED = 'the message is not well-formed protobuf: ';
+
+export function malformedMessage(why: string, cause?: unknown): FlotillaError {
+  return invalidArgument(`${MALFORMED}${why}`, { cause });
+}
+
+/** Whether nothing of a message can be relied on; else it is a message, and one of its values is refused. */
+export function isMalformed(error: FlotillaError): boolean {
+  return error.message.startsWith(MALFORMED);
+}
+
+/** How a request may be compressed, by its name in gRPC. */
+export type Compression = 'gzip' | 'deflate';
+
+export function isCompression(name: string): name is Compression {
+  return name === 'gzip' || name === 'deflate';
+}
+
+/** Undefined where it inflates to more than `bytesMax`; then no more than these were made. Throws INVALID_ARGUMENT. */
+export function inflate(compression: Compression, bytes: Uint8Array, bytesMax: number): Buffer | undefined {
+  const options = { maxOutputLength: bytesMax, chunkSize: chunkSizeFor(compression, bytes, bytesMax) };
+  try {
+    return (compression === 'gzip' ? gunzipSync : inflateSync)(bytes, options);
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    const why = `the message can't be inflated as ${compression}: ${messageOf(error)}`;
+    throw invalidArgument(why, { cause: error });
+  }
+}
+
+/**
+ * What comes out in one piece takes half the memory of pieces that are joined. A gzip says in its last four bytes how
+ * long it is: RFC 1952, section 2.3.1.
+ */
+function chunkSizeFor(compression: Compression, bytes: Uint8Array, bytesMax: number): number {
+  const { buffer, byteOffset, byteLength } = bytes;
+  if (compression !== 'gzip' || byteLength < GZIP_BYTES_MIN) return CHUNK_BYTES;
+  const length = new DataView(buffer, byteOffset, byteLength).getUint32(byteLength - 4, true);
+  // One byte more: a piece that is full is followed by another.
+  return Math.max(CHUNK_BYTES, Math.min(length, bytesMax) + 1);
+}
+
+/** What one without any content takes. */
+const GZIP_BYTES_MIN = 18;
+const CHUNK_BYTES = 16 * 1024;
+
+export function permissionToProto({ actions, streams, namespaces }: Permission): ProtoPermission {
+  return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };
+}

@@ -1,0 +1,17 @@
+/**
+ * The generated messages and service definitions of proto/flotilla/v1, as one namespace: `proto.ReadRequest`. Some
+ * names (Member, PackedBody, Append) also belong to types of our own, hence the namespace.
+ */
+
+export * from '../gen/flotilla/v1/access_service.js';
+export * from '../gen/flotilla/v1/backup_service.js';
+export * from '../gen/flotilla/v1/channel_service.js';
+export * from '../gen/flotilla/v1/cluster_service.js';
+export * from '../gen/flotilla/v1/event.js';
+export * from '../gen/flotilla/v1/event_service.js';
+export * from '../gen/flotilla/v1/group_service.js';
+export * from '../gen/flotilla/v1/namespace_service.js';
+export * from '../gen/flotilla/v1/peer_service.js';
+export * from '../gen/flotilla/v1/stream_service.js';
+export * from '../gen/flotilla/v1/trace_service.js';
+export * from '../gen/flotilla/v1/webhook_service.js';

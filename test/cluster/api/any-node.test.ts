@@ -1,0 +1,194 @@
+/** What only the leader of a stream can do is done wherever it is asked for: by plain gRPC, without our client. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RpcClient } from '../../../src/rpc/index.js';
+import { packBody, proto } from '../../../src/wire/index.js';
+import { PlainMember } from '../../support/clients/plain-member.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { until } from '../../support/until.js';
+
+const EVENTS = 1500;
+const LARGE_EVENTS = 400;
+const LARGE_BYTES = 64 * 1024;
+const NO_SETTINGS: proto.GroupSettings = {
+  filter: undefined,
+  order: 0,
+  ackTimeoutMs: 0,
+  maxDeliveries: 0,
+  backoffMs: 0,
+  backoffMaxMs: 0,
+  maxInFlight: 0,
+  maxInFlightPerMember: 0,
+};
+
+async function fill(cluster: Cluster, count: number): Promise<void> {
+  const client = cluster.client();
+  await Promise.all(
+    Array.from({ length: count }, (_, n) => client.produce({ namespace: `/orders/${n % 40}`, data: String(n) })),
+  );
+}
+
+test(
+  'a follower makes, shows, sets back and deletes groups, opens producers and changes the stream',
+  withReadyCluster({}, async (cluster, context) => {
+    await fill(cluster, 10);
+    const [follower] = await cluster.followers();
+    assert.ok(follower !== undefined);
+    const groups = new RpcClient(proto.GroupServiceDefinition, follower.address);
+    const events = new RpcClient(proto.EventServiceDefinition, follower.address);
+    const streams = new RpcClient(proto.StreamServiceDefinition, follower.address);
+    context.after(() => [groups, events, streams].map((client) => client.close()));
+    const named = { stream: '', name: 'billing' };
+
+    const made = await groups.unary('createGroup', { ...named, settings: undefined, start: undefined });
+    assert.equal(made.group?.lag, 10);
+    const end: proto.GroupStart = { start: { $case: 'end', value: true }, incarnation: '' };
+    assert.equal((await groups.unary('resetGroup', { ...named, start: end })).group?.lag, 0);
+    assert.equal((await groups.unary('getGroup', named)).group?.generation, 2);
+    await groups.unary('deleteGroup', named);
+    assert.deepEqual((await groups.unary('listGroups', { stream: '' })).groups, []);
+    await assert.rejects(groups.unary('getGroup', named), { code: 'NOT_FOUND' });
+    await assert.rejects(groups.unary('resetGroup', { ...named, name: '?', start: end }), { code: 'NOT_FOUND' });
+
+    const first = await events.unary('openProducer', { stream: '', name: 'till' });
+    const second = await events.unary('openProducer', { stream: '', name: 'till' });
+    assert.deepEqual([second.producerId, second.epoch], [first.producerId, first.epoch + 1]);
+
+    // What has come of a call is in force at the node that was asked, once it answers.
+    for (const maxEvents of [500, 600, 700]) {
+      await streams.unary('setStream', {
+        stream: '',
+        settings: { maxEvents, maxBytes: 0, maxAgeMs: 0, schemas: [], violationPolicy: 0, writer: undefined },
+      });
+      assert.equal((await streams.unary('getStream', { stream: '' })).stream?.settings?.maxEvents, maxEvents);
+    }
+  }),
+);
+
+test(
+  'a member at a follower gets and answers its events through the death of the leader',
+  withReadyCluster({}, async (cluster, context) => {
+    await fill(cluster, EVENTS);
+    const leader = await cluster.leader();
+    const [follower] = await cluster.followers();
+    assert.ok(follower !== undefined);
+    const groups = new RpcClient(proto.GroupServiceDefinition, follower.address);
+    context.after(() => groups.close());
+    const filter = { globs: ['/orders/*'], exclude: [], types: [], where: [], ignoreCase: false };
+    const settings = { ...NO_SETTINGS, filter };
+    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    const seen = new Map<string, number>();
+    const receipts: proto.Receipt[] = [];
+    const refusals: string[] = [];
+    const member = new PlainMember({
+      address: follower.address,
+      group: 'billing',
+      answer: ({ event }) => {
+        assert.ok(event !== undefined);
+        seen.set(event.id, (seen.get(event.id) ?? 0) + 1);
+        // Every tenth one is answered by an event, in one step.
+        if (!event.namespace.endsWith('7')) return {};
+        const { body, count, checksum } = packBody([{ namespace: '/done', data: event.data }]);
+        const packed = { body, count, checksum };
+        return { append: { stream: '', events: [], packed, producer: undefined, conditions: [] } };
+      },
+      onSettled: ({ outcome }) => {
+        if (outcome?.$case === 'receipt') receipts.push(outcome.value);
+        if (outcome?.$case === 'failure') refusals.push(outcome.value.code);
+      },
+    });
+    await until('a third is done', () => seen.size > EVENTS / 3);
+    await leader.kill('SIGKILL');
+    await until(
+      'all are done',
+      async () => {
+        const { group } = await groups
+          .unary('getGroup', { stream: '', name: 'billing' })
+          .catch(() => ({ group: undefined }));
+        return group?.lag === 0 && group.inFlight === 0;
+      },
+      { state: () => `${seen.size} ${member.ends.join()} ${refusals.join()}` },
+    );
+    await member.stop();
+    const answers = await follower.dump(proto.Consistency.CONFIRMED);
+    const done = answers.filter(({ namespace }) => namespace === '/done');
+    const asked = answers.filter(({ namespace }) => /^\/orders\/.*7$/.test(namespace));
+    assert.equal(asked.length, done.length, 'each is answered once');
+    assert.ok(receipts.length > 0);
+    for (const { firstId } of receipts) assert.match(firstId, new RegExp(`0000${follower.actor}$`), 'taken in there');
+    assert.ok(member.joins >= 2 && member.ends.length > 0);
+  }),
+);
+
+test(
+  'what a member at a follower holds comes to others when it leaves, and when its node stands still',
+  withReadyCluster({}, async (cluster, context) => {
+    await fill(cluster, 200);
+    const leader = await cluster.leader();
+    const [follower, other] = await cluster.followers();
+    assert.ok(follower !== undefined && other !== undefined);
+    const groups = new RpcClient(proto.GroupServiceDefinition, leader.address);
+    context.after(() => groups.close());
+    const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
+    const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 4000 };
+    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    const holds = (node: ClusterNode) =>
+      new PlainMember({ address: node.address, group: 'billing', credit: 50, answer: () => undefined });
+
+    const leaving = holds(follower);
+    const paused = holds(follower);
+    await until('they hold their events', async () => (await figures())?.inFlight === 100);
+    await leaving.stop();
+    await until('the leader knows that one has left', async () => {
+      const now = await figures();
+      return now?.members.length === 1 && now.inFlight === 50;
+    });
+    follower.pause();
+    const done = new Set<string>();
+    const working = new PlainMember({
+      address: other.address,
+      group: 'billing',
+      answer: ({ event }) => {
+        done.add(event?.id ?? '');
+        return {};
+      },
+    });
+    await until('the other one has done all', async () => done.size === 200 && (await figures())?.lag === 0);
+    follower.resume();
+    // Whether its connection stood or not: it is a member, or joins again.
+    await until('both are members', async () => (await figures())?.members.length === 2);
+    await follower.kill('SIGTERM');
+    assert.ok(paused.ends.some(({ code }) => code === 'SHUTTING_DOWN'));
+    await Promise.all([paused.stop(), working.stop()]);
+  }),
+);
+
+test(
+  'a member at a follower that stops reading holds little, in the nodes too, and others go on',
+  withReadyCluster({}, async (cluster, context) => {
+    const client = cluster.client();
+    const data = 'x'.repeat(LARGE_BYTES);
+    for (let sent = 0; sent < LARGE_EVENTS; sent += 20)
+      await client.append(Array.from({ length: 20 }, () => ({ namespace: '/large', data })));
+    const [follower, other] = await cluster.followers();
+    assert.ok(follower !== undefined && other !== undefined);
+    const groups = new RpcClient(proto.GroupServiceDefinition, other.address);
+    context.after(() => groups.close());
+    const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 600_000 };
+    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
+    const slow = new PlainMember({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
+    await until('it has read something', () => slow.received > 0);
+    const working = new PlainMember({ address: other.address, group: 'billing' });
+    const held = await until('the other one has done the rest', async () => {
+      const { inFlight = 0, acknowledged = 0 } = (await figures()) ?? {};
+      return inFlight + acknowledged === LARGE_EVENTS && acknowledged === working.received ? inFlight : undefined;
+    });
+    context.diagnostic(`${held} events of ${LARGE_BYTES} bytes are on their way to the slow one`);
+    assert.ok(held * LARGE_BYTES < 10 * 1024 * 1024);
+    await slow.stop();
+    await until('and then what the slow one held', () => working.received === LARGE_EVENTS);
+    await working.stop();
+  }),
+);

@@ -1,0 +1,114 @@
+/**
+ * What clients may send that is wrong: each gets its status, our code, the field's name and no stack trace; nothing
+ * changes.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { present } from '../../../src/base/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { RawCaller, type RawOutcome } from '../../support/clients/raw-call.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { append, newEvent } from '../../support/processes/cluster-node.js';
+import { type BadRequest, badRequests, encode } from './bad-requests.js';
+
+test(
+  'bad requests get their status and code, and the field in the message; no node is impressed, and nothing is appended',
+  withReadyCluster({}, async (cluster, context) => {
+    const client = cluster.node(1).connect();
+    await append(client, [newEvent({ namespace: '/good', data: Buffer.from('the only event') })]);
+    client.close();
+    const before = await cluster.equalDumps();
+    const ends = await logEnds(cluster);
+
+    for (const request of badRequests()) {
+      await context.test(request.name, () => refuses(cluster, request));
+    }
+    await context.test('a bad batch on a produce stream fails by itself: those around it are appended', () =>
+      batchesStandAlone(cluster),
+    );
+
+    const after = await cluster.equalDumps();
+    assert.deepEqual(after.slice(0, 1), before);
+    assert.deepEqual(
+      after.slice(1).map(({ data }) => data),
+      ['first', 'last'],
+    );
+    for (const [position, { index, term }] of (await logEnds(cluster)).entries()) {
+      const begun = present(ends[position], 'each node was asked before');
+      const entries = index - begun.index;
+      // A new leader begins its term with an entry of its own.
+      const most = 2 + term - begun.term;
+      assert.ok(entries >= 1 && entries <= most, `two batches, which may share an entry, and nothing else: ${entries}`);
+    }
+    for (const node of cluster.nodes) {
+      assert.ok(node.running);
+      assert.doesNotMatch(
+        readFileSync(node.logPath, 'utf8'),
+        /"level":"(error|fatal)"/,
+        'a caller mistake is none of the node',
+      );
+    }
+  }),
+);
+
+async function refuses(cluster: Cluster, request: BadRequest): Promise<void> {
+  const {
+    method = 'EventService/Append',
+    bytes,
+    status = 'INVALID_ARGUMENT',
+    code = 'INVALID_ARGUMENT',
+    says,
+  } = request;
+  for (const node of cluster.nodes) {
+    const caller = new RawCaller(node);
+    try {
+      const outcome = await caller.call(method, bytes);
+      assert.equal(outcome.status, status, outcome.message);
+      assert.equal(outcome.code, code === '' ? undefined : code, outcome.message);
+      assert.match(outcome.message, says);
+      assertTidy(outcome);
+    } finally {
+      caller.close();
+    }
+  }
+}
+
+function assertTidy({ message }: RawOutcome): void {
+  assert.doesNotMatch(message, /\n|\bat \w+.*\(|node:internal|\.js:\d/, 'no stack trace');
+  assert.ok(message.length < 600, `${message.length} characters`);
+}
+
+async function batchesStandAlone(cluster: Cluster): Promise<void> {
+  const caller = new RawCaller(cluster.node(2));
+  const request = (requestId: number, namespace: string, data: string): Uint8Array =>
+    encode(proto.ProduceRequest, {
+      requestId: String(requestId),
+      stream: '',
+      events: [newEvent({ namespace, data: Buffer.from(data) })],
+      conditions: [],
+      packed: undefined,
+      producer: undefined,
+    });
+  try {
+    const outcome = await caller.call(
+      'EventService/Produce',
+      request(1, '/good', 'first'),
+      request(2, '', 'bad'),
+      request(3, '/good', 'last'),
+    );
+    assert.equal(outcome.status, 'OK', outcome.message);
+    assert.ok(outcome.responses >= 3, `${outcome.responses} responses`);
+  } finally {
+    caller.close();
+  }
+}
+
+async function logEnds(cluster: Cluster): Promise<{ index: number; term: number }[]> {
+  return await Promise.all(
+    cluster.nodes.map(async (node) => {
+      const status = await node.status();
+      return { index: Number(status?.lastIndex), term: Number(status?.term) };
+    }),
+  );
+}

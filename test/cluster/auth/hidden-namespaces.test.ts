@@ -1,0 +1,125 @@
+/** A caller that may see only /a/** can't tell two streams apart that differ only in other namespaces. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { EventInput, FlotillaClient } from '../../../src/client/index.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { getOverTls } from '../../support/processes/secure-cluster.js';
+
+const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespaces: ['/a/**'] } as const;
+
+/** What stands in the gaps of each stream. */
+const HIDDEN: Readonly<Record<string, EventInput>> = {
+  rich: { namespace: '/secret/1', type: 'placed', parentId: '1.1', data: { total: 99 } },
+  poor: { namespace: '/x' },
+};
+
+/** Paths below that of a stream, with a body where it is a POST. */
+const CALLS: readonly (readonly [path: string, body?: object, condition?: object])[] = [
+  ...['', 'glob=/secret/**', 'glob=/SECRET/*&ignoreCase=true', 'glob=/$parked/**', 'type=placed', 'last=2', 'limit=1']
+    .concat('where=data.total=99', 'backwards=true', 'startAfter=2.1', 'endBefore=2.1', 'channel=all')
+    .map((query) => [`/events?total=true&${query}`] as const),
+  ...[1, 2, 3, 4, 5, 99].flatMap((at) =>
+    ['', '/trace', '/trace?up=true'].map((rest) => [`/events/${at}.1${rest}`] as const),
+  ),
+  ...['', '/namespaces', '/namespaces?glob=/secret/*', '/channels', '/webhooks', '/groups', '/groups/wide']
+    .concat('/groups/wide/parked', '/groups/own', '/groups/own/parked')
+    .map((path) => [path] as const),
+  ['/groups/wide/pull', {}],
+  ['/groups/wide/ack', { acknowledge: [1] }],
+  ['/groups', { name: 'new', settings: { filter: { globs: ['/secret/**'] } } }],
+  ['/groups', { name: 'new', settings: { filter: { globs: ['/a/**'], ignoreCase: true } } }],
+  ...['/secret/1', '/**/*', '/a/*'].map((glob) => ['/events', { namespace: '/a/9' }, { globs: [glob] }] as const),
+];
+
+/** Parks so many events of a group, and returns their namespaces. */
+async function park(client: FlotillaClient, group: string, count: number): Promise<string[]> {
+  const names: string[] = [];
+  for await (const delivery of client.group(group).deliveries({ prefetch: 0 })) {
+    await delivery.park('a reason');
+    if (names.push(delivery.event.namespace) === count) break;
+  }
+  return names;
+}
+
+test(
+  'a caller that may see some namespaces',
+  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+    const { ca, identity } = cluster.key;
+    const { secret: apiKey } = await cluster.client({ ca, identity }).access.createKey('limited', [LIMITED]);
+    for (const [stream, hidden] of Object.entries(HIDDEN)) {
+      const client = cluster.client({ ca, identity, stream });
+      await client.createStream(stream);
+      const caused = [
+        { namespace: '/a/3', parentId: '2.1' },
+        { namespace: '/a/4', parentId: '1.1' },
+      ];
+      await client.append([{ namespace: '/a/1' }, hidden, ...caused, hidden]);
+      await client.channel('all').create({});
+      await client.group('own', { glob: '/a/*' }).create();
+    }
+    const admin = cluster.client({ ca, identity, stream: 'rich' });
+    const limited = cluster.client({ ca, apiKey, stream: 'rich' });
+    await admin.group('wide').create();
+
+    await context.test('gets the same answers, whatever the other events and groups are', async () => {
+      for (const [path, body, condition] of CALLS) {
+        const headers = {
+          authorization: `Bearer ${apiKey}`,
+          'content-type': 'application/json',
+          ...(condition && { 'append-condition': JSON.stringify(condition) }),
+        };
+        const answerOf = async (stream: string): Promise<string> => {
+          const url = `https://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/${stream}${path}`;
+          const { status, text } = await getOverTls(
+            url,
+            [ca],
+            headers,
+            undefined,
+            body && { method: 'POST', body: JSON.stringify(body) },
+          );
+          assert.ok([200, 403, 404, 412].includes(status), `${path}: ${text}`);
+          return text.replaceAll(stream, '').replace(/"(timestamp|incarnation)":"[^"]*"|incarnation=\w+/g, '');
+        };
+        assert.equal(await answerOf('rich'), await answerOf('poor'));
+        if (path === '/events/1.1/trace')
+          assert.deepEqual((await answerOf('rich')).match(/\/a\/\d/g), ['/a/1', '/a/4']);
+      }
+    });
+
+    await context.test('makes groups of its namespaces, and joins no others', async () => {
+      assert.deepEqual(await park(limited, 'mine', 3), ['/a/1', '/a/3', '/a/4']);
+      assert.deepEqual(
+        (await limited.groups()).map(({ name }) => name),
+        ['mine', 'own'],
+      );
+      await assert.rejects(park(limited, 'wide', 1), { code: 'ALREADY_EXISTS' });
+      // A client of another maker need not ask for the group to be made first.
+      const wide = limited.group('wide');
+      context.mock.method(wide, 'create', () => undefined);
+      await assert.rejects(wide.deliveries().next(), { code: 'NOT_FOUND' });
+    });
+
+    await context.test('gets nothing that a group parked while it had a wider filter', async () => {
+      await park(admin, 'wide', 5);
+      await admin.group('wide').set({ glob: '/a/**' });
+      const parked: string[] = [];
+      for await (const { event } of limited.group('wide').parked()) parked.push(event.namespace);
+      assert.deepEqual(parked, ['/a/1', '/a/3', '/a/4']);
+      await admin.group('wide').replayParked({ glob: '/secret/*' });
+      await assert.rejects(park(limited, 'wide', 1), { code: 'PERMISSION_DENIED' });
+    });
+
+    await context.test('manages the groups of its namespaces, and neither widens them nor touches others', async () => {
+      const { secret } = await admin.access.createKey('manager', [{ actions: ['manage'], namespaces: ['/a/**'] }]);
+      const manager = cluster.client({ ca, apiKey: secret, stream: 'rich' });
+      await admin.group('hidden').create();
+      await admin.webhook('hook').create({ url: 'http://127.0.0.1:1/', glob: '/a/none' });
+      await assert.rejects(manager.group('hidden').delete(), { code: 'NOT_FOUND' });
+      await assert.rejects(manager.group('hidden').replayParked(), { code: 'NOT_FOUND' });
+      await assert.rejects(manager.group('hook').delete(), { code: 'PERMISSION_DENIED' });
+      await assert.rejects(manager.group('mine').set({ glob: '/secret/*' }), { code: 'PERMISSION_DENIED' });
+      assert.equal(await manager.group('mine').replayParked(), 3);
+      await manager.group('mine').delete();
+    });
+  }),
+);

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { connect } from 'node:tls';
+import { NODE_NAME } from '../../../src/rpc/index.js';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { getOverTls } from '../../support/processes/secure-cluster.js';
+import { until } from '../../support/until.js';
+
+test('clients are shown the certificate of the operator, nodes that of the cluster', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'flotilla-certificate-'));
+  const [certificateFile, keyFile] = [join(folder, 'own.pem'), join(folder, 'own.key')];
+  const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);
+  const issue = (name: string): void => {
+    const { certificate, key } = authority.identify(name, ['localhost']);
+    writeFileSync(certificateFile, certificate);
+    writeFileSync(keyFile, key);
+  };
+  issue('first');
+  const args = ['--tls-cert', certificateFile, '--tls-key', keyFile];
+  const cluster = await Cluster.plan({ isSecure: true, args });
+  context.after(async () => {
+    await cluster.close();
+    rmSync(folder, { recursive: true });
+  });
+  // It forms: nodes know each other.
+  await cluster.start();
+  const node = cluster.node(1);
+  const client = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, hosts: node.address });
+  const producers = new RecordedProducers((event) => client.produce(event), { workers: 1 });
+  const tail = client.tail({ exclude: '/event' })[Symbol.asyncIterator]();
+  await client.produce({ namespace: '/before' });
+  assert.equal((await tail.next()).value?.namespace, '/before');
+
+  const serialNumberForNodes = async (): Promise<string> => {
+    const socket = connect({ port: node.port, host: '127.0.0.1', servername: NODE_NAME, ca: cluster.key.ca });
+    await once(socket, 'secureConnect');
+    const { serialNumber } = socket.getPeerCertificate();
+    socket.destroy();
+    return serialNumber;
+  };
+  const before = await serialNumberForNodes();
+
+  /** Who each port says that it is to callers that know the operator's authority; throws where it does not vouch. */
+  const shown = async (): Promise<string[]> =>
+    await Promise.all(
+      ['localhost', ''].flatMap((servername) =>
+        [node.port, node.port + 1000].map(async (port) => {
+          const socket = connect({
+            port,
+            host: '127.0.0.1',
+            servername,
+            ca: authority.certificate,
+            ALPNProtocols: ['h2', 'http/1.1'],
+            checkServerIdentity: () => undefined,
+          });
+          await once(socket, 'secureConnect');
+          const { subject } = socket.getPeerCertificate();
+          socket.destroy();
+          return String(subject.CN);
+        }),
+      ),
+    );
+  assert.deepEqual(await shown(), ['first', 'first', 'first', 'first']);
+  const url = `https://localhost:${node.port + 1000}/livez`;
+  assert.equal((await getOverTls(url, [authority.certificate], {}, 'localhost')).status, 200);
+
+  issue('second');
+  process.kill(node.pid, 'SIGHUP');
+  await until('the new one is shown', async () => (await shown()).every((name) => name === 'second'));
+  assert.notEqual(await serialNumberForNodes(), before, 'that for nodes is renewed as well');
+  writeFileSync(keyFile, 'no key');
+  process.kill(node.pid, 'SIGHUP');
+  await until('the log says what is wrong', () => /--tls-key: .*the old one stays in use/.test(cluster.logs()));
+  assert.deepEqual(await shown(), ['second', 'second', 'second', 'second']);
+  await client.produce({ namespace: '/after' });
+  assert.equal((await tail.next()).value?.namespace, '/after', 'no connection was dropped');
+  await producers.stop();
+  assert.deepEqual([...producers.refused, ...producers.unknown], []);
+  producers.verify(await cluster.equalDumps());
+});

@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { ACTIONS, ACTIONS_AND_ROLES, type Action } from '../../../src/base/index.js';
+import type { Grant, TokenOptions } from '../../../src/client/index.js';
+import { channelSecurity } from '../../../src/rpc/index.js';
+import { ClusterKey, TokenKeys } from '../../../src/security/index.js';
+import { requestSchemas } from '../../../src/wire/index.js';
+import { type HttpOperation, httpOperations } from '../../support/clients/http-operations.js';
+import { RawCaller } from '../../support/clients/raw-call.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { getOverTls } from '../../support/processes/secure-cluster.js';
+
+/** What each call takes: a new one needs a line here. `nodes`: no API key is enough. `any`: every one is. */
+const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
+  'AccessService/ChangePassword': 'any',
+  'AccessService/CreateApiKey': 'admin',
+  'AccessService/CreateToken': 'any',
+  'AccessService/CreateUser': 'admin',
+  'AccessService/DeleteUser': 'admin',
+  'AccessService/GetApiKey': 'admin',
+  'AccessService/GetUser': 'admin',
+  'AccessService/ListApiKeys': 'admin',
+  'AccessService/ListUsers': 'admin',
+  'AccessService/RevokeApiKey': 'admin',
+  'AccessService/RotateApiKey': 'admin',
+  'AccessService/SetPassword': 'admin',
+  'BackupService/ReadLog': 'admin',
+  'BackupService/RestoreLog': 'admin',
+  'ChannelService/CreateChannel': 'manage',
+  'ChannelService/DeleteChannel': 'manage',
+  'ChannelService/GetChannel': 'read',
+  'ChannelService/ListChannels': 'read',
+  'ClusterService/BalanceStreams': 'admin',
+  'ClusterService/DrainMember': 'admin',
+  'ClusterService/FormCluster': 'admin',
+  'ClusterService/GetStatus': 'monitor',
+  'ClusterService/ListMembers': 'any',
+  'ClusterService/RemoveMember': 'admin',
+  'ClusterService/TransferLeadership': 'admin',
+  'EventService/Append': 'append',
+  'EventService/Get': 'read',
+  'EventService/OpenProducer': 'append',
+  'EventService/Produce': 'append',
+  'EventService/Publish': 'append',
+  'EventService/Read': 'read',
+  'GroupService/Consume': 'consume',
+  'GroupService/CreateGroup': 'consume',
+  'GroupService/DeleteGroup': 'manage',
+  'GroupService/DropParked': 'manage',
+  'GroupService/GetGroup': 'read',
+  'GroupService/ListGroups': 'read',
+  'GroupService/ListParked': 'read',
+  'GroupService/ReplayParked': 'manage',
+  'GroupService/ResetGroup': 'manage',
+  'GroupService/SetGroup': 'manage',
+  'NamespaceService/ListNamespaces': 'read',
+  'PeerService/Deliver': 'nodes',
+  'PeerService/FetchRecords': 'nodes',
+  'PeerService/Forward': 'nodes',
+  'PeerService/Introduce': 'nodes',
+  'PeerService/Join': 'nodes',
+  'PeerService/Relay': 'nodes',
+  'StreamService/CreateStream': 'manage',
+  'StreamService/DeleteStream': 'manage',
+  'StreamService/GetStream': 'read',
+  'StreamService/ListStreams': 'read',
+  'StreamService/SetStream': 'manage',
+  'TraceService/Trace': 'read',
+  'WebhookService/CreateWebhook': 'manage',
+  'WebhookService/DeleteWebhook': 'manage',
+  'WebhookService/GetWebhook': 'manage',
+  'WebhookService/ListWebhookAttempts': 'manage',
+  'WebhookService/ListWebhooks': 'manage',
+  'WebhookService/PauseWebhook': 'manage',
+  'WebhookService/ResumeWebhook': 'manage',
+  'WebhookService/RotateWebhookSecret': 'manage',
+  'WebhookService/SetWebhook': 'manage',
+  'WebhookService/TestWebhook': 'manage',
+};
+
+/** What others than we have made. */
+const STANDARD = ['/grpc.health.v1.Health/Check', '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo'];
+
+/** Those that are about no stream, or say only later about which, let in who may do it in any … */
+const ANYWHERE = new Set(['EventService/Produce', 'StreamService/ListStreams']);
+/** … and these give a caller what is among its namespaces. */
+const NARROWED = new Set([
+  'EventService/Append',
+  'EventService/Get',
+  'EventService/OpenProducer',
+  'EventService/Publish',
+  'EventService/Read',
+  'GroupService/Consume',
+  'GroupService/CreateGroup',
+  'GroupService/DeleteGroup',
+  'GroupService/DropParked',
+  'GroupService/GetGroup',
+  'GroupService/ListGroups',
+  'GroupService/ListParked',
+  'GroupService/ReplayParked',
+  'GroupService/ResetGroup',
+  'GroupService/SetGroup',
+  'NamespaceService/ListNamespaces',
+  'TraceService/Trace',
+]);
+
+const NOTHING = new Uint8Array(0);
+/** Without settings, and without a group to join, these calls have no meaning, whoever makes them. */
+const REQUESTS: Readonly<Record<string, Uint8Array>> = {
+  'StreamService/SetStream': Uint8Array.from([0x12, 0]),
+  'GroupService/Consume': Uint8Array.from([0x0a, 3, 0x12, 1, 0x67]),
+};
+
+/** What the metrics ask for is what the status does. */
+const HTTP_OPERATIONS: readonly HttpOperation[] = [
+  ...httpOperations(),
+  { call: 'ClusterService/GetStatus', method: 'GET', path: '/metrics', headers: {}, body: undefined },
+];
+
+test('every call lets in who may make it, and nobody else', async (context) => {
+  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  context.after(() => cluster.close());
+  await cluster.start();
+  const { ca, identity } = cluster.key;
+  const { access } = cluster.client({ ca, identity });
+  const descriptors = requestSchemas(readFileSync(new URL('../../../proto/flotilla.binpb', import.meta.url)));
+  const methods = [...descriptors.keys()].map((path) => path.replace('/flotilla.v1.', '')).sort();
+  assert.deepEqual(methods, Object.keys(NEEDED).sort());
+
+  /** Over HTTP a call is refused as over gRPC to who has this key. */
+  const checkHttp = async (apiKey: string | undefined, refusals: Readonly<Record<string, string>>): Promise<void> => {
+    const credential = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+    const url = `https://127.0.0.1:${cluster.node(1).port + 1000}`;
+    for (const { call, method, path, headers, body } of HTTP_OPERATIONS) {
+      const { text } = await getOverTls(url + path, [ca], { ...headers, ...credential }, undefined, { method, body });
+      const [, code] = /"code":"(UNAUTHENTICATED|PERMISSION_DENIED)"/.exec(text) ?? [];
+      assert.equal(code, refusals[call], `${method} ${path}: ${text}`);
+    }
+  };
+  /** The codes with which each call is refused to who has this key; none: it is not refused for who calls. */
+  const refusalsTo = async (apiKey: string | undefined): Promise<Record<string, string>> => {
+    const caller = new RawCaller(cluster.node(1), channelSecurity({ authorities: [ca], apiKey }));
+    const refusals: Record<string, string> = {};
+    for (const method of [...methods, ...STANDARD]) {
+      const { code = '' } = await caller.call(method, REQUESTS[method] ?? NOTHING);
+      if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') refusals[method] = code;
+    }
+    caller.close();
+    await checkHttp(apiKey, refusals);
+    return refusals;
+  };
+  const keyWith = async (name: string, permission: Partial<Grant>): Promise<string> => {
+    const whole = { actions: ACTIONS, streams: [], namespaces: [], ...permission };
+    return (await access.createKey(name, [whole])).secret;
+  };
+  const deniedWhere = (isDenied: (needed: string, method: string) => boolean): Record<string, string> =>
+    Object.fromEntries(
+      methods.flatMap((method) => (isDenied(NEEDED[method] ?? '', method) ? [[method, 'PERMISSION_DENIED']] : [])),
+    );
+
+  const tokenOf = async (apiKey: string, asked: TokenOptions): Promise<string> =>
+    (await cluster.client({ ca, apiKey }).access.createToken(asked)).token;
+
+  await context.test(
+    'without a credential, and with one that was revoked, forged or cut short, or has expired',
+    async () => {
+      const secret = await keyWith('gone', {});
+      const revoked = await tokenOf(secret, {});
+      await access.revokeKey('gone');
+      const expired = await tokenOf(await keyWith('here', {}), { lifetimeMs: 1 });
+      const user = { user: 'ann', password: 'a long password' };
+      await access.createUser(user.user, user.password, [{ actions: ACTIONS, streams: [], namespaces: [] }]);
+      const { token: ofNobody } = await access.createToken(user);
+      await access.deleteUser(user.user);
+      const all = Object.fromEntries([...methods, ...STANDARD].map((method) => [method, 'UNAUTHENTICATED']));
+      const [head, claims = '', signature] = (await tokenOf(await keyWith('good', {}), {})).split('.');
+      const said = JSON.parse(Buffer.from(claims, 'base64url').toString());
+      const encoded = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url');
+      const refused = {
+        forged: `${head}.${encoded({ ...said, exp: said.exp + 1 })}.${signature}`,
+        unsigned: `${encoded({ alg: 'none' })}.${claims}.`,
+        foreign: new TokenKeys(ClusterKey.generate()).sign(said, said.exp * 1000),
+        none: undefined,
+        secret,
+        revoked,
+        expired,
+        ofNobody,
+        cut: 'flotilla-api-key-',
+        path: cluster.key.path,
+      };
+      for (const [name, credential] of Object.entries(refused))
+        assert.deepEqual(await refusalsTo(credential), all, name);
+    },
+  );
+
+  const everything = await keyWith('everything', {});
+  const roles: Record<string, readonly string[]> = {
+    admin: ACTIONS,
+    producer: ['append'],
+    consumer: ['read', 'consume'],
+  };
+  for (const action of ACTIONS_AND_ROLES)
+    await context.test(`with ${action}, by an API key and by a token`, async () => {
+      const denied = deniedWhere((needed) => needed !== 'any' && !(roles[action] ?? [action]).includes(needed));
+      assert.deepEqual(await refusalsTo(await keyWith(action, { actions: [action] })), denied);
+      const narrowed = [{ actions: [action], streams: [], namespaces: [] }];
+      assert.deepEqual(await refusalsTo(await tokenOf(everything, { permissions: narrowed })), denied);
+    });
+
+  await context.test('with everything, in another stream', async () => {
+    const denied = deniedWhere((needed, method) => needed !== 'any' && !ANYWHERE.has(method));
+    assert.deepEqual(await refusalsTo(await keyWith('other-stream', { streams: ['other'] })), denied);
+  });
+
+  await context.test('with everything, for some namespaces', async () => {
+    const denied = deniedWhere((needed, method) => needed !== 'any' && !ANYWHERE.has(method) && !NARROWED.has(method));
+    assert.deepEqual(await refusalsTo(await keyWith('some', { namespaces: ['/a/**'] })), denied);
+  });
+});

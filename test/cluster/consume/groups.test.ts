@@ -1,0 +1,180 @@
+/** Consumer groups on real nodes: every event is done once, whatever becomes of members and leaders. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Delivery, GroupOptions } from '../../../src/client/index.js';
+import { outputOf } from '../../support/docs.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { flotilla } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+
+const EVENTS = 2000;
+const NAMESPACES = 50;
+
+async function fill(cluster: Cluster, count = EVENTS): Promise<void> {
+  const client = cluster.client();
+  await Promise.all(
+    Array.from({ length: count }, (_, n) =>
+      client.produce({ namespace: `/orders/${n % NAMESPACES}`, data: String(n) }),
+    ),
+  );
+}
+
+interface Members {
+  /** Rejects where they can't go on. */
+  readonly ended: Promise<unknown>;
+  readonly stop: () => Promise<void>;
+}
+
+/** So many members, each a client of its own. */
+function members(
+  cluster: Cluster,
+  count: number,
+  options: GroupOptions,
+  handler: (delivery: Delivery, member: number) => unknown,
+): Members {
+  const stopping = new AbortController();
+  const running = Array.from({ length: count }, async (_, member) => {
+    const client = cluster.client();
+    await client.group('billing', options).run((delivery) => handler(delivery, member), {
+      signal: stopping.signal,
+      concurrency: 8,
+      onFailure: () => undefined,
+    });
+  });
+  const ended = Promise.all(running);
+  // Its failure is reported where it is awaited.
+  ended.catch(() => undefined);
+  return {
+    ended,
+    stop: async () => {
+      stopping.abort();
+      await ended;
+    },
+  };
+}
+
+test(
+  'members share all events of a group, each namespace in its order, through the death of the leader',
+  withReadyCluster({}, async (cluster) => {
+    await fill(cluster);
+    const done = new Map<string, number>();
+    const last = new Map<string, number>();
+    const at = new Set<number>();
+    const group = members(cluster, 4, { glob: '/orders/*' }, async ({ event, attempt }, member) => {
+      at.add(member);
+      if (attempt === 1 && !done.has(event.id)) {
+        assert.ok(event.counter > (last.get(event.namespace) ?? 0), `${event.id} comes behind a later one`);
+        last.set(event.namespace, event.counter);
+      }
+      await new Promise((resolve) => setTimeout(resolve, 1));
+      done.set(event.id, (done.get(event.id) ?? 0) + 1);
+    });
+    await until('a third is done', () => done.size > EVENTS / 3);
+    const leader = await cluster.leader();
+    await leader.kill('SIGKILL');
+    leader.start();
+    await until('all are done', () => done.size === EVENTS, { state: () => String(done.size) });
+    const client = cluster.client();
+    const info = await until('the group knows it', async () => {
+      const found = await client.group('billing').info();
+      return found.lag === 0 && found.inFlight === 0 ? found : undefined;
+    });
+    await group.stop();
+    assert.equal(at.size, 4);
+    assert.equal(info.acknowledged, EVENTS);
+  }),
+);
+
+test(
+  'an answer to an event is there once, however often the event was delivered',
+  withReadyCluster({}, async (cluster) => {
+    await fill(cluster, 300);
+    let failures = 0;
+    const group = members(cluster, 3, { glob: '/orders/*', backoffMs: 10 }, async (delivery) => {
+      if (Math.random() < 0.2) {
+        failures++;
+        throw new Error('not now');
+      }
+      await delivery.respond([{ namespace: '/invoices', data: delivery.event.text() }]);
+    });
+    const client = cluster.client();
+    await until('half of them are answered', async () => (await countOf(cluster, '/invoices')) > 150);
+    await (await cluster.leader()).kill('SIGKILL');
+    await until('all are answered', async () => (await countOf(cluster, '/invoices')) >= 300);
+    await group.stop();
+    assert.ok(failures > 0);
+    const parents = new Set<string | undefined>();
+    for await (const { parentId } of client.read({ glob: '/invoices' })) parents.add(parentId);
+    assert.equal(parents.size, 300);
+    assert.equal(await countOf(cluster, '/invoices'), 300, 'none is there twice');
+  }),
+);
+
+test(
+  'an event that nobody can deal with is parked, and the others go on; a group is set back, and deleted',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    await fill(cluster, 100);
+    const client = cluster.client();
+    const seen: string[] = [];
+    const options = { glob: '/orders/*', order: 'all', backoffMs: 5, maxDeliveries: 3 } as const;
+    await client.group('billing', options).create();
+    const group = members(cluster, 2, options, ({ event }) => {
+      seen.push(event.text());
+      if (event.text() === '7') throw new Error('no such order');
+    });
+    await until('all are done', async () => (await client.group('billing').info()).lag <= 1);
+    assert.deepEqual(
+      seen.filter((text) => text === '7'),
+      ['7', '7', '7'],
+    );
+    assert.deepEqual(
+      seen.filter((text) => text !== '7'),
+      Array.from({ length: 100 }, (_, n) => String(n)).filter((text) => text !== '7'),
+    );
+    const [parked] = (await client.readBatches({ glob: '/$parked/billing/**' }).next()).value ?? [];
+    assert.equal(parked?.text(), '7');
+    assert.equal(parked.metadata.get('parked-attempts'), '3');
+
+    await client.group('billing').reset({ after: String(parked.metadata.get('parked-id')) });
+    await until('they come again', () => seen.length > 150);
+    await client.group('billing').delete();
+    await assert.rejects(group.ended, { code: 'NOT_FOUND' });
+  }),
+);
+
+test(
+  'the command line makes groups, shows them, and takes part in them',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    await fill(cluster, 30);
+    const run = async (...args: string[]) => {
+      const result = await flotilla(['-H', cluster.node(1).address, ...args]);
+      assert.equal(result.code, 0, result.stderr);
+      return result.stdout;
+    };
+    const printed = await run('consume', '-g', 'work', '-n', '/orders/1*', '--json', '-l', '3');
+    assert.equal(printed.trimEnd().split('\n').length, 3);
+    const rest = await run('consume', '-g', 'work', '-n', '/orders/1*', '--json');
+    const ids = `${printed}${rest}`.trimEnd().split('\n');
+    assert.equal(new Set(ids).size, 11, 'all of them, none twice');
+    assert.match(await run('group', 'list'), /^GROUP +LAG +IN FLIGHT.*\nwork +\d+ +0 +0 +11 +0 +0 +0\n$/);
+    assert.match(await run('group', 'reset', 'work', '--to', 'end'), /^group +work\nfilter .*\norder .*\nlag +0\n/);
+    const other = await flotilla(['-H', cluster.node(1).address, 'consume', '-g', 'work', '-n', '/others']);
+    assert.match(other.stderr, /ALREADY_EXISTS/);
+    assert.equal(await run('group', 'delete', 'work'), 'Deleted group work\n');
+    assert.equal(await run('group', 'list', '--json'), '[]\n');
+  }),
+);
+
+test(
+  'the example of docs/groups.md does what it says',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    assert.equal(await outputOf('groups.md', 'deliveries(', cluster.node(1)), '42\n');
+    assert.equal((await cluster.client().group('billing').info()).acknowledged, 2);
+  }),
+);
+
+async function countOf(cluster: Cluster, glob: string): Promise<number> {
+  let count = 0;
+  for await (const events of cluster.client().readBatches({ glob })) count += events.length;
+  return count;
+}

@@ -1,0 +1,297 @@
+/** Webhooks on real nodes: a target gets every event in its order, whatever becomes of it and of leaders. */
+import assert from 'node:assert/strict';
+import type { ServerResponse } from 'node:http';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { Receiver, verified } from '../../support/clients/receiver.js';
+import { outputOf } from '../../support/docs.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { flotilla } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+
+const ALLOWED = ['--webhook-allow', '127.0.0.0/8'];
+
+/** Ids of events that were appended one after another. */
+async function append(client: FlotillaClient, count: number): Promise<string[]> {
+  const events = Array.from({ length: count }, (_, n) => ({ namespace: `/orders/${n % 5}`, data: String(n) }));
+  return (await client.append(events)).ids();
+}
+
+test(
+  'a target gets every signed event once and in order, through the death of leaders, and every attempt is listed',
+  withReadyCluster({ args: ALLOWED }, async (cluster) => {
+    const client = cluster.client();
+    const receiver = await Receiver.start();
+    const ids = await append(client, 150);
+    const { secret } = await client.webhook('shop').create({ url: receiver.url, glob: '/orders/**' });
+    const kills = [30, 80];
+    for (const count of kills) {
+      await until(`${count} have come`, () => receiver.requests.length >= count);
+      const leader = await cluster.leader();
+      await leader.kill('SIGKILL');
+      leader.start();
+      await cluster.ready();
+    }
+    await until('all have come', () => new Set(receiver.ids).size === ids.length, {
+      state: () => `${receiver.requests.length}\n${cluster.logs()}`,
+    });
+    // What a leader had sent and not written down when it was killed comes again, at once: one event each time.
+    const inOrder = receiver.ids.filter((id, at) => id !== receiver.ids[at - 1]);
+    assert.deepEqual(inOrder, ids);
+    assert.ok(receiver.requests.length <= ids.length + kills.length, `${receiver.requests.length} requests`);
+    assert.equal(receiver.mostAtOnce, 1);
+    for (const request of receiver.requests) verified(request, secret);
+    const attempts = await until('the last one is written down', async () => {
+      const found = await client.webhook('shop').attempts();
+      return found.length >= ids.length ? found : undefined;
+    });
+    assert.deepEqual([...new Set(attempts.map(({ eventId }) => eventId))].toReversed(), ids);
+    assert.ok(attempts.every(({ status }) => status === 204));
+    await receiver.stop();
+  }),
+);
+
+test(
+  'a target that fails, hangs, sends elsewhere or is away gets all in order once it is well; the attempts say so',
+  withReadyCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] }, async (cluster) => {
+    const client = cluster.client();
+    const ids = await append(client, 40);
+    const [failing, hanging, leading, busy, last = ''] = [ids[5], ids[11], ids[17], ids[23], ids[29]];
+    const seen = new Map<string, number>();
+    const receiver = await Receiver.start(({ id }) => {
+      const times = (seen.get(id) ?? 0) + 1;
+      seen.set(id, times);
+      if (id === failing && times < 4) return 500;
+      if (id === hanging && times === 1) return () => undefined;
+      if (id === leading && times === 1)
+        return (response) => response.writeHead(307, { location: 'http://127.0.0.2/' }).end();
+      if (id === busy && times === 1) return (response) => response.writeHead(429, { 'retry-after': '1' }).end();
+      return ids.indexOf(id) > ids.indexOf(last) ? 503 : 204;
+    });
+    const webhook = client.webhook('shop');
+    const backoff = { backoffMs: 5, backoffMaxMs: 50, maxDeliveries: 1000 };
+    await webhook.create({ url: receiver.url, ...backoff, timeoutMs: 300, maxRedirects: 1 });
+    await until('most have come', () => receiver.ids.includes(last));
+    const { port } = receiver;
+    await receiver.stop();
+    const away = await until('it is missed', async () => (await webhook.attempts({ limit: 1 }))[0]?.status === 0);
+    assert.ok(away);
+    const back = await Receiver.start(undefined, port);
+    await until('all have come', () => back.ids.at(-1) === ids.at(-1));
+
+    const inOrder = [...receiver.ids, ...back.ids].filter((id, at, all) => id !== all[at - 1]);
+    assert.deepEqual(inOrder, ids);
+    const attempts = await until('the last one is written down', async () => {
+      const found = (await webhook.attempts()).toReversed();
+      return found.at(-1)?.eventId === ids.at(-1) ? found : undefined;
+    });
+    const statusesOf = (id = ''): number[] =>
+      attempts.filter(({ eventId }) => eventId === id).map(({ status }) => status);
+    assert.deepEqual(statusesOf(failing), [500, 500, 500, 204]);
+    assert.deepEqual(statusesOf(hanging), [0, 204]);
+    assert.deepEqual(statusesOf(leading), [0, 204]);
+    const [first, second] = attempts.filter(({ eventId }) => eventId === busy);
+    assert.ok(Number(second?.at) - Number(first?.at) >= 1000, 'it waits as long as it is asked to');
+    const errors = attempts.filter(({ error }) => error !== '').map(({ error }) => error);
+    assert.equal(errors[0], 'no answer within 300 ms');
+    assert.match(errors[1] ?? '', /^127\.0\.0\.2 is no public address/);
+    assert.match(errors.at(-1) ?? '', /ECONNREFUSED/);
+    assert.equal(attempts.find(({ status }) => status === 500)?.answer, 'status 500');
+    await back.stop();
+  }),
+);
+
+/** What a target does with the first request for an event. */
+const MISHAPS: readonly (number | ((response: ServerResponse) => void))[] = [
+  500,
+  () => undefined,
+  (response) => response.socket?.write('HTTP/1.1 200 OK\r\nContent-'),
+  (response) => response.writeHead(307, { location: 'http://10.0.0.1/' }).end(),
+  410,
+  (response) => setTimeout(() => response.writeHead(503).end(), 200),
+];
+
+test(
+  'a target that does everything wrong while leaders are killed gets all in order, each acknowledged once',
+  withReadyCluster({ args: ALLOWED }, async (cluster) => {
+    const client = cluster.client();
+    const ids = await append(client, 2 * MISHAPS.length);
+    const seen = new Set<string>();
+    const receiver = await Receiver.start(({ id }) =>
+      seen.has(id) ? 204 : (MISHAPS[seen.add(id).size % MISHAPS.length] ?? 0),
+    );
+    const webhook = client.webhook('shop');
+    const { secret } = await webhook.create({ url: receiver.url, backoffMs: 5, timeoutMs: 1000, maxRedirects: 1 });
+    const goOnUntil = (holds: (lag: number) => boolean): Promise<boolean> =>
+      until('the webhook gets on', async () => {
+        const { pausedFor, lag } = await webhook.info();
+        if (pausedFor !== '') await webhook.resume();
+        return holds(lag);
+      });
+    const kills = [2, 7];
+    for (const count of kills) {
+      await goOnUntil(() => seen.size >= count);
+      await (await cluster.leader()).kill('SIGKILL');
+      await cluster.start();
+    }
+    await goOnUntil((lag) => lag === 0);
+    assert.deepEqual(
+      receiver.ids.filter((id, at) => id !== receiver.ids[at - 1]),
+      ids,
+    );
+    for (const request of receiver.requests) verified(request, secret);
+    const attempts = (await webhook.attempts()).toReversed();
+    assert.deepEqual(
+      attempts.filter(({ status }) => status === 204).map(({ eventId }) => eventId),
+      ids,
+    );
+    // Only the attempt that was under way at a killed leader has no record.
+    assert.ok(attempts.length >= receiver.requests.length - kills.length, `${attempts.length} attempts`);
+    await receiver.stop();
+  }),
+);
+
+test(
+  'an event that no attempt gets across is parked, or pauses the webhook, and so does a target that is gone',
+  withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
+    const client = cluster.client();
+    const ids = await append(client, 9);
+    let wrong: readonly (readonly [id: string | undefined, status: number])[] = [
+      [ids[2], 400],
+      [ids[6], 410],
+    ];
+    const receiver = await Receiver.start(({ id }) => wrong.find(([each]) => each === id)?.[1] ?? 200);
+    const webhook = client.webhook('shop');
+    const paused = () =>
+      until('it pauses', async () => {
+        const { pausedFor } = await webhook.info();
+        return pausedFor === '' ? undefined : pausedFor;
+      });
+    await webhook.create({ url: receiver.url, backoffMs: 5, maxDeliveries: 3 });
+    assert.equal(await paused(), `the target has answered 410 to event ${ids[6]}: it wants no more`);
+    const came = [...ids.slice(0, 2), ids[2], ids[2], ...ids.slice(2, 7)];
+    assert.deepEqual(receiver.ids, came);
+    const { value: parked } = await client.group('shop').parked().next();
+    assert.deepEqual([parked?.event.id, parked?.attempts], [ids[2], 3]);
+    assert.equal(parked?.reason, 'sent 3 times in vain; at last: status 400');
+
+    wrong = [[ids[7], 503]];
+    await webhook.set({ onUndeliverable: 'pause' });
+    assert.notEqual((await webhook.info()).pausedFor, '', 'a change alone does not let it go on');
+    await webhook.resume();
+    assert.equal(await paused(), `event ${ids[7]} was sent 3 times in vain; at last: status 503`);
+    wrong = [[ids[7], 503]];
+    await webhook.resume();
+    await until('it has all its attempts again', () => receiver.ids.filter((id) => id === ids[7]).length === 6);
+    await paused();
+    wrong = [];
+    await client.group('shop').replayParked();
+    await webhook.resume();
+    await until('all have come', () => receiver.ids.includes(ids[8] ?? '') && receiver.ids.at(-1) !== ids[7]);
+    await until('nothing is left', async () => (await webhook.info()).parked === 0);
+    assert.equal(receiver.ids.filter((id) => id === ids[2]).length, 4, 'what was parked came once more');
+    assert.equal(receiver.mostAtOnce, 1);
+    await receiver.stop();
+  }),
+);
+
+test(
+  'what is under way when a webhook is changed or paused comes to its end, and is not sent again',
+  withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
+    const client = cluster.client();
+    const ids = await append(client, 3);
+    const held: (() => void)[] = [];
+    const receiver = await Receiver.start(() => new Promise((resolve) => held.push(() => resolve(200))));
+    const webhook = client.webhook('shop');
+    const created = await Promise.allSettled([1, 2, 3].map(() => webhook.create({ url: receiver.url })));
+    const secrets = created.flatMap((each) => (each.status === 'fulfilled' ? each.value.secret : []));
+    assert.equal(secrets.length, 1, 'of several at the same time one is made, and only its secret is told');
+    const answer = async (count: number): Promise<void> => {
+      await until(`${count} have come`, () => held.length === count);
+      held[count - 1]?.();
+    };
+    await until('one has come', () => held.length === 1);
+    await webhook.set({ timeoutMs: 9000 });
+    await answer(1);
+    await until('the next one has come', () => held.length === 2);
+    await webhook.pause();
+    await answer(2);
+    await until('it is written down', async () => (await webhook.attempts()).length === 2);
+    await webhook.resume();
+    await answer(3);
+    await until('nothing is left', async () => (await webhook.info()).lag === 0);
+    assert.deepEqual(receiver.ids, ids);
+    assert.equal(receiver.mostAtOnce, 1);
+    for (const request of receiver.requests) verified(request, secrets[0] ?? '');
+    await receiver.stop();
+  }),
+);
+
+test(
+  'the command line makes webhooks, shows, tests and changes them, and gives them new secrets',
+  withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
+    const client = cluster.client();
+    const command = (...args: string[]) => flotilla(['-H', cluster.node(1).address, 'webhook', ...args]);
+    const run = async (...args: string[]) => {
+      const { code, stdout, stderr } = await command(...args);
+      assert.equal(code, 0, stderr);
+      return stdout;
+    };
+    const receiver = await Receiver.start();
+    const [, secret = ''] = /^secret +(whsec_\S+)\n/.exec(await run('create', 'shop', receiver.url, '-n', '/a')) ?? [];
+    assert.match(await run('show', 'SHOP'), /^state +runs\nfilter +-n '?\/a'?\norder +all\n/m);
+    assert.match(await run('test', 'shop'), / {2}test-\S+ {2}1 {2}204 {2}\d+ ms\n$/);
+    const [test] = receiver.requests;
+    assert.ok(test !== undefined);
+    assert.deepEqual(Object.keys(verified(test, secret) as object), ['id', 'namespace', 'timestamp', 'type', 'data']);
+
+    const next = (await run('rotate-secret', 'shop')).trimEnd();
+    await client.produce({ namespace: '/a', data: 'signed with both' });
+    const both = await until('it has come', () => receiver.requests[1]);
+    for (const each of [secret, next]) verified(both, each);
+    const last = (await run('rotate-secret', 'shop', '--overlap', '0')).trimEnd();
+    await client.produce({ namespace: '/a', data: 'signed with one' });
+    const one = await until('it has come', () => receiver.requests[2]);
+    verified(one, last);
+    for (const each of [secret, next]) assert.throws(() => verified(one, each), /No matching signature/);
+
+    const elsewhere = await Receiver.start(() => 500);
+    await run('set', 'shop', '--url', elsewhere.url, '--backoff', '5ms', '--order', 'none');
+    await client.produce({ namespace: '/a', data: 'elsewhere' });
+    await until('it has come', () => elsewhere.requests.length >= 2);
+    assert.match(
+      await run('attempts', 'shop', '-l', '1'),
+      /^\S+Z {2}0*300001 {2}\d+ {2}500 {2}\d+ ms {2}status 500\n$/,
+    );
+    assert.match(await run('pause', 'shop'), /^state +paused: somebody has paused it$/m);
+    const failed = await command('test', 'shop');
+    assert.deepEqual([failed.code, failed.stderr], [1, 'error: the target of webhook shop did not take it\n']);
+    assert.match(await run('list'), /^WEBHOOK +STATE +LAG +DELIVERED +PARKED +URL\nshop +paused +1 +2 +0 +http/);
+
+    const taken = await command('create', 'shop', receiver.url);
+    assert.match(taken.stderr, /there is a webhook or a consumer group "shop".* \(ALREADY_EXISTS\)/);
+    const wrong = await command('create', 'other', 'ftp://shop.example');
+    assert.match(wrong.stderr, /^error: url: it must be an http or https URL/);
+    // Its events are not for others, and its settings are its own.
+    await assert.rejects(client.group('shop').deliveries().next(), {
+      code: 'INVALID_ARGUMENT',
+      message: /is a webhook/,
+    });
+    await assert.rejects(client.group('shop').set({ order: 'all' }), { code: 'INVALID_ARGUMENT' });
+    for (const [call, body] of Object.entries({ pull: {}, ack: { acknowledge: [1] } })) {
+      const url = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/groups/shop/${call}`;
+      const headers = { 'content-type': 'application/json' };
+      const refused = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+      assert.match(await refused.text(), /is a webhook/);
+    }
+    assert.equal(await run('delete', 'shop'), 'Deleted webhook shop\n');
+    assert.equal(await run('list', '--json'), '[]\n');
+  }),
+);
+
+test(
+  'the example of docs/webhooks.md does what it says',
+  withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
+    assert.equal(await outputOf('webhooks.md', 'createServer', cluster.node(1)), '/orders/7 placed\n/orders/7 paid\n');
+  }),
+);

@@ -1,0 +1,98 @@
+/** What members of groups may say that is wrong, by plain gRPC: it hides the outcome of nothing before it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FlotillaError } from '../../../src/base/index.js';
+import { RpcClient } from '../../../src/rpc/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
+
+type Answers = readonly proto.Answer['outcome'][];
+
+const DONE = { $case: 'done', value: true } as const;
+const PARKED = { $case: 'park', value: 'broken' } as const;
+const LARGEST = String(2n ** 64n - 1n);
+
+/** Joins, says what `say` makes of the first delivery, and returns what became of each request, and of the stream. */
+async function hear(
+  node: ClusterNode,
+  group: string,
+  say: (
+    settlement: (requestId: string, answers: Answers, stream?: string) => proto.ConsumeRequest,
+  ) => proto.ConsumeRequest[],
+): Promise<readonly string[]> {
+  const client = new RpcClient(proto.GroupServiceDefinition, node.address);
+  const call = client.duplex('consume');
+  const heard: string[] = [];
+  void call.send({
+    request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false, incarnation: '' } },
+    credit: 1,
+  });
+  try {
+    await call.receive(({ response }) => {
+      if (response?.$case === 'settled') {
+        const { requestId, outcome } = response.value;
+        heard.push(`${requestId} ${outcome?.$case === 'failure' ? outcome.value.message : 'settled'}`);
+      }
+      if (response?.$case !== 'deliveries') return undefined;
+      const [{ deliveryId = 0 } = {}] = response.value.deliveries;
+      const messages = say((requestId, outcomes, stream) => ({
+        request: {
+          $case: 'settlement',
+          value: {
+            requestId,
+            answers: outcomes.map((outcome) => ({ deliveryId, more: 0, outcome })),
+            append: stream === undefined ? undefined : appendTo(stream),
+          },
+        },
+        credit: 0,
+      }));
+      for (const message of messages) void call.send(message);
+      return undefined;
+    });
+  } catch (error) {
+    assert.ok(error instanceof FlotillaError);
+    heard.push(error.message);
+  } finally {
+    client.close();
+  }
+  return heard;
+}
+
+function appendTo(stream: string): proto.AppendRequest {
+  return {
+    stream,
+    events: [newEvent({ namespace: '/answer' })],
+    packed: undefined,
+    producer: undefined,
+    conditions: [],
+  };
+}
+
+test(
+  'a member hears what became of each settlement, whatever it says that is wrong, at the leader and elsewhere',
+  withReadyCluster({}, async (cluster) => {
+    const client = cluster.client();
+    await client.produce({ namespace: '/order' });
+    const wrong: proto.ConsumeRequest = { request: undefined, credit: 5000 };
+    for (const node of cluster.nodes) {
+      const group = `at-${node.actor}`;
+      await client.group(group).create();
+      const heard = await hear(node, group, (settlement) => [
+        settlement('1', [DONE, PARKED]),
+        settlement('2', [DONE], 'another'),
+        settlement(LARGEST, [DONE]),
+        wrong,
+      ]);
+      assert.equal(heard.at(-1), 'credit: 5000 is more than 1000');
+      // Each is answered when it is settled.
+      const [twice = '', done, elsewhere = ''] = heard.slice(0, -1).sort();
+      assert.match(twice, /^1 settlement\.answers: there are two for one delivery/);
+      assert.equal(done, `${LARGEST} settled`);
+      assert.match(elsewhere, /^2 settlement\.append\.stream: .*"another"/);
+      const { acknowledged, parked } = await client.group(group).info();
+      assert.deepEqual([acknowledged, parked], [1, 0]);
+    }
+    assert.equal((await cluster.equalDumps()).length, 1);
+  }),
+);

@@ -1,0 +1,40 @@
+/** docs/from: what replaces the calls of the systems that Flotilla descends from. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { proto } from '../../../src/wire/index.js';
+import { followPage } from '../../support/docs.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { COMMAND, ROOT } from '../../support/processes/command-process.js';
+
+const PAGES = readdirSync(join(ROOT, 'docs/from'));
+
+for (const page of PAGES)
+  test(
+    `the commands of docs/from/${page} print what it says`,
+    withReadyCluster({ nodes: 1, isSecure: page === 'eventflow.md' }, async (cluster, context) => {
+      const folder = mkdtempSync(join(tmpdir(), 'flotilla-from-'));
+      context.after(() => rmSync(folder, { recursive: true, force: true }));
+      if (page === 'eventflow.md') symlinkSync(cluster.key.path, join(folder, 'cluster.key'));
+      await followPage(`from/${page}`, cluster.node(1), { folder, command: COMMAND });
+    }),
+  );
+
+test('every call that these pages name is there', () => {
+  const services: readonly { readonly fullName: string; readonly methods: object }[] = [
+    proto.AccessServiceDefinition,
+    proto.ChannelServiceDefinition,
+    proto.EventServiceDefinition,
+    proto.GroupServiceDefinition,
+    proto.StreamServiceDefinition,
+    proto.WebhookServiceDefinition,
+  ];
+  const calls = services.flatMap(({ fullName, methods }) =>
+    Object.keys(methods).map((method) => `${fullName.split('.').at(-1)}/${method}`.toLowerCase()),
+  );
+  for (const page of PAGES)
+    for (const [, call = ''] of readFileSync(join(ROOT, 'docs/from', page), 'utf8').matchAll(/`(\w+Service\/\w+)`/g))
+      assert.ok(calls.includes(call.toLowerCase()), `${page} names ${call}`);
+});

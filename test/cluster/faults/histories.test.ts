@@ -1,0 +1,121 @@
+/** Everything at once through the loss of leaders. LEADER_FAULTS=200 for more than the tests have time for. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError } from '../../../src/base/index.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import type { DumpedEvent } from '../../support/processes/cluster-node.js';
+import { until } from '../../support/until.js';
+
+const FAULTS = Number(process.env['LEADER_FAULTS'] ?? 6);
+const PERIOD_MS = 100;
+const ARGS = ['--election-timeout', '400ms', '--heartbeat-interval', '50ms'];
+
+/** Kills, pauses or cuts off the leader until another node leads. */
+async function loseLeader(cluster: Cluster, round: number): Promise<void> {
+  const leader = await cluster.leader();
+  if (round % 3 === 0) await leader.kill();
+  else if (round % 3 === 1) leader.pause();
+  else cluster.network.isolate(leader.actor);
+  const others = cluster.nodes.filter((node) => node !== leader);
+  await until('another node leads', async () => {
+    const rows = await Promise.all(others.map((node) => node.status()));
+    return rows.some((row) => row?.role === proto.NodeRole.LEADER);
+  });
+  leader.resume();
+  cluster.network.heal();
+  await cluster.start();
+}
+
+/** Clients race for one seat after another; returns the id of each winner. */
+async function race(clients: readonly FlotillaClient[], signal: AbortSignal): Promise<string[]> {
+  const winners: string[] = [];
+  for (; !signal.aborted; await sleep(PERIOD_MS)) {
+    const namespace = `/seats/${winners.length}`;
+    const outcomes = await Promise.allSettled(
+      clients.map((client) => client.append([{ namespace }], { expectNone: namespace })),
+    );
+    const won = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value.id : []));
+    assert.equal(won.length, 1, `${namespace} has one winner`);
+    for (const outcome of outcomes)
+      if (outcome.status === 'rejected') assert.match(outcome.reason.message, new RegExp(won.join()));
+    winners.push(...won);
+  }
+  return winners;
+}
+
+/** A member that answers most events with an event, parks some, and gives some back. */
+async function work(client: FlotillaClient, signal: AbortSignal): Promise<void> {
+  const group = client.group('work', {
+    glob: ['/event', '/seats/*'],
+    ackTimeoutMs: 3000,
+    backoffMs: 10,
+    backoffMaxMs: 100,
+  });
+  await group.run(
+    async (delivery) => {
+      const drawn = Math.random();
+      if (drawn < 0.1) await delivery.retry();
+      else if (drawn < 0.2) await delivery.park('by chance');
+      else await delivery.respond([{ namespace: '/answers' }]);
+    },
+    { signal, onFailure: (error) => assert.ok(error instanceof FlotillaError, String(error)) },
+  );
+}
+
+async function follow(client: FlotillaClient): Promise<string[]> {
+  const ids: string[] = [];
+  for await (const { id, namespace } of client.tail()) if (ids.push(id) > 0 && namespace === '/end') break;
+  return ids;
+}
+
+const idsOf = (events: readonly DumpedEvent[], pattern: RegExp): string[] =>
+  events.filter(({ namespace }) => pattern.test(namespace)).map(({ id }) => id);
+
+test(
+  `producers, conditions, a group and a tail keep their promises through ${FAULTS} lost leaders`,
+  withReadyCluster({ proxies: true, args: ARGS }, async (cluster, context) => {
+    const client = cluster.client({ timeoutMs: 60_000 });
+    const clients = [client, cluster.client({ timeoutMs: 60_000, followLeader: false })];
+    const [racing, working] = [new AbortController(), new AbortController()];
+    const producers = new RecordedProducers(async (event) => sleep(PERIOD_MS, await client.produce(event)), {
+      workers: 2,
+    });
+    const raced = race(clients, racing.signal);
+    const harm = async (): Promise<void> => {
+      for (let round = 0; round < FAULTS; round++) {
+        await producers.progress(4);
+        await loseLeader(cluster, round);
+      }
+      racing.abort();
+      await Promise.all([producers.stop(), raced]);
+      await until('the group is done', async () => (await client.group('work').info()).lag === 0, {
+        timeoutMs: 300_000,
+      });
+      working.abort();
+      await client.produce({ namespace: '/end' });
+    };
+    const members = clients.map((each) => work(each, working.signal));
+    const [winners, tailed] = await Promise.all([raced, follow(client), harm(), ...members]);
+
+    const dump = await cluster.equalDumps();
+    producers.verifyOwn(dump);
+    assert.deepEqual(idsOf(dump, /^\/seats/), winners);
+    assert.deepEqual(tailed, idsOf(dump, /./));
+    const settled: string[] = [];
+    for await (const { parentId = '' } of client.read({ glob: ['/answers', '/$parked/**'] })) settled.push(parentId);
+    assert.deepEqual(settled.toSorted(), idsOf(dump, /^\/(event|seats)/), 'each event has one answer or parked copy');
+    const ordered = new Set(idsOf(dump, /^\/event/));
+    assert.deepEqual(
+      settled.filter((id) => ordered.has(id)),
+      [...ordered],
+      'a namespace keeps its order',
+    );
+    const { acknowledged, parked } = await client.group('work').info();
+    assert.equal(acknowledged + parked, settled.length);
+    context.diagnostic(`${ordered.size} events, ${winners.length} races, ${acknowledged} answers, ${parked} parked`);
+  }),
+);

@@ -1,0 +1,162 @@
+import assert from 'node:assert/strict';
+import { describe, type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { proto } from '../../../src/wire/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { until } from '../../support/until.js';
+
+/**
+ * How long one direction is cut: several election time-outs. The tests hold for
+ * any time; PARTITION_SECONDS=60 is what has been asked for a release.
+ */
+const CUT_MS = Number(process.env['PARTITION_SECONDS'] ?? 4) * 1000;
+/**
+ * The cluster is not loaded to its limit: a node that does not get the processor would look like one that is cut off.
+ */
+const WRITE_PERIOD_MS = 5;
+const WORKERS = 4;
+
+/** The leader and its term, as the two sides of a cut saw them. */
+interface Sighting {
+  readonly atMs: number;
+  readonly actor: number;
+  readonly role: proto.NodeRole;
+  readonly term: number;
+}
+
+describe('a follower is cut off in one direction: the leader and its term stay, writes go on, it catches up', () => {
+  for (const direction of ['can not be heard', 'can not hear'] as const)
+    test(
+      `it ${direction}`,
+      withReadyCluster({ proxies: true }, async (cluster, context) => {
+        const leader = await cluster.leader();
+        const cut = cluster.nodes.find((node) => node !== leader);
+        assert.ok(cut !== undefined);
+        const before = await leader.status();
+        const { sightings, afterwards } = await writeThroughCut(cluster, context, cut, direction);
+        const terms = new Set(sightings.map(({ term }) => term));
+        assert.deepEqual([...terms], [Number(before?.term)], 'no term was begun');
+        const leaders = new Set(
+          sightings.filter(({ role }) => role === proto.NodeRole.LEADER).map(({ actor }) => actor),
+        );
+        assert.deepEqual([...leaders], [leader.actor]);
+        assert.deepEqual(
+          afterwards,
+          { leader: leader.actor, term: Number(before?.term) },
+          'its return disturbs nobody',
+        );
+      }),
+    );
+});
+
+/**
+ * A leader that is not heard has to be replaced, and one that hears no node can commit nothing: it steps down within an
+ * election time-out (check-quorum), or with the first word of its successor. Either way there is one change, and then
+ * the same calm as above.
+ */
+describe('the leader is cut off in one direction: it is replaced once, and then nothing changes any more', () => {
+  for (const direction of ['can not be heard', 'can not hear'] as const)
+    test(
+      `it ${direction}`,
+      withReadyCluster({ proxies: true }, async (cluster, context) => {
+        const former = await cluster.leader();
+        const before = Number((await former.status())?.term);
+        const { sightings, afterwards } = await writeThroughCut(cluster, context, former, direction);
+        const first = sightings.find(({ role, term }) => role === proto.NodeRole.LEADER && term > before);
+        assert.ok(first !== undefined, 'another leader was elected');
+        assert.notEqual(first.actor, former.actor);
+        for (const { atMs, actor, role, term } of sightings.filter(({ atMs }) => atMs > first.atMs)) {
+          assert.ok(
+            term <= first.term,
+            `node ${actor} was in term ${term} at ${atMs} ms; the leader of term ${first.term} was elected before`,
+          );
+          if (term === first.term)
+            assert.equal(role === proto.NodeRole.LEADER, actor === first.actor, `node ${actor} at ${atMs} ms`);
+        }
+        assert.notEqual(
+          sightings.filter(({ actor }) => actor === former.actor).at(-1)?.role,
+          proto.NodeRole.LEADER,
+          'it has stepped down',
+        );
+        assert.deepEqual(afterwards, { leader: first.actor, term: first.term }, 'its return disturbs nobody');
+      }),
+    );
+});
+
+interface Story {
+  /** During the cut, in order. */
+  readonly sightings: readonly Sighting[];
+  /** When it had healed, and the node had caught up. */
+  readonly afterwards: { readonly leader: number; readonly term: number };
+}
+
+/** Cuts, writes all the time, heals, and looks at what the nodes say of themselves. */
+async function writeThroughCut(
+  cluster: Cluster,
+  context: TestContext,
+  cut: ClusterNode,
+  direction: 'can not be heard' | 'can not hear',
+): Promise<Story> {
+  const client = cluster.client();
+  let lastMs = performance.now();
+  let longestMs = 0;
+  const producers = new RecordedProducers(
+    async (event) => {
+      const receipt = await client.produce(event);
+      longestMs = Math.max(longestMs, performance.now() - lastMs);
+      lastMs = performance.now();
+      await sleep(WRITE_PERIOD_MS);
+      return receipt;
+    },
+    { workers: WORKERS },
+  );
+  await producers.progress(50);
+  longestMs = 0;
+  const cutMs = performance.now();
+  if (direction === 'can not be heard') cluster.network.silence(cut.actor);
+  else cluster.network.deafen(cut.actor);
+  const sightings: Sighting[] = [];
+  await until(
+    'the cut has lasted',
+    async () => {
+      sightings.push(...(await look(cluster, cutMs)));
+      return performance.now() - cutMs >= CUT_MS;
+    },
+    { timeoutMs: CUT_MS + 60_000 },
+  );
+  await producers.progress(20);
+  const behind = await cut.status();
+  cluster.network.heal();
+  await until('the node that was cut off has caught up', async () => {
+    const [own, leaders] = [await cut.status(), await (await cluster.leader()).status()];
+    return (
+      own !== undefined &&
+      leaders !== undefined &&
+      own.term === leaders.term &&
+      own.commitIndex > (behind?.commitIndex ?? 0)
+    );
+  });
+  await producers.progress(20);
+  await producers.stop();
+  const leader = await cluster.leader();
+  const afterwards = { leader: leader.actor, term: Number((await leader.status())?.term) };
+  // Only now: comparing that much holds up this process, and with it the proxies.
+  producers.verify(await cluster.equalDumps());
+  assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client goes on by itself');
+  context.diagnostic(
+    `${producers.acknowledged.size} events acknowledged; longest time between two acknowledgements ` +
+      `${Math.round(longestMs)} ms; ` +
+      `terms ${[...new Set(sightings.map(({ term }) => term))].join(', ')}`,
+  );
+  return { sightings, afterwards };
+}
+
+async function look(cluster: Cluster, sinceMs: number): Promise<Sighting[]> {
+  const rows = await Promise.all(cluster.nodes.map((node) => node.status()));
+  const atMs = Math.round(performance.now() - sinceMs);
+  return rows.flatMap((row) =>
+    row === undefined ? [] : [{ atMs, actor: row.actorId, role: row.role, term: Number(row.term) }],
+  );
+}

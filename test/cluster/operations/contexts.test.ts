@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ACTIONS } from '../../../src/base/index.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { flotilla } from '../../support/processes/command-process.js';
+
+test('a file of contexts says which cluster commands call', async (context) => {
+  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  context.after(() => cluster.close());
+  await cluster.start();
+  const { ca, identity, path: clusterKey } = cluster.key;
+  const { port } = cluster.node(1);
+  const admin = cluster.client({ ca, identity });
+  await admin.createStream('orders');
+  const { secret } = await admin.access.createKey('ann', [{ actions: ACTIONS, streams: [], namespaces: [] }]);
+  const home = join(cluster.dataDir, 'home');
+  const folder = join(home, 'flotilla');
+  const file = join(folder, 'config.yaml');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'ca.pem'), ca);
+  const write = (text: string): void => writeFileSync(file, text, { mode: 0o600 });
+  const contexts = `# The cluster at work.
+current-context: work
+contexts:
+  work: { host: "127.0.0.1:${port}", ca: ca.pem, api-key: ${secret}, stream: orders } # All of it.
+  nobody:
+    host: 127.0.0.1
+    port: ${port}
+    ca: ca.pem
+`;
+  write(contexts);
+  /** Exit code and what was said; never with the secret. */
+  const run = async (line: string, env: Readonly<Record<string, string>> = {}): Promise<string> => {
+    const { code, stdout, stderr } = await flotilla(line.split(' '), { env: { XDG_CONFIG_HOME: home, ...env } });
+    assert.doesNotMatch(stdout + stderr, new RegExp(secret));
+    return `${code} ${stdout}${stderr}`;
+  };
+
+  await context.test('that in use holds, with its stream and its key', async () => {
+    assert.match(await run('produce -n /a -d x'), /^0 /);
+    assert.match(await run('consume'), /^0 .*\/a\n/s);
+    assert.match(await run('consume --stream default'), /^0 $/);
+  });
+
+  await context.test('another one is chosen by name, on the command line and in the environment', async () => {
+    assert.match(await run('--context nobody consume'), /^1 error: .*UNAUTHENTICATED/);
+    assert.match(await run('consume', { FLOTILLA_CLIENT_CONTEXT: 'nobody' }), /^1 error: .*UNAUTHENTICATED/);
+    assert.match(
+      await run('consume --context home'),
+      /^2 error: option '--context <name>': \/.*config\.yaml has no context "home"; there are work, nobody\n$/,
+    );
+  });
+
+  await context.test(
+    'a flag wins over the file, and a variable does; so do another host and credential as a whole',
+    async () => {
+      assert.match(await run('consume --api-key wrong'), /^1 error: .*UNAUTHENTICATED/);
+      assert.match(await run('consume', { FLOTILLA_CLIENT_TOKEN: 'wrong' }), /^1 error: .*UNAUTHENTICATED/);
+      assert.match(await run('consume -p 1'), /^3 error: no node can be reached at localhost:1;/);
+      assert.match(await run(`user list --cluster-key ${clusterKey}`), /^0 NAME/);
+    },
+  );
+
+  await context.test('they are listed without secrets, and another one is taken into use', async () => {
+    assert.match(await run('context list'), /^0 .*NAME.*\n\* {2}work .*orders\n {3}nobody .*default\n$/);
+    assert.match(await run('context use home'), /^1 error: .* has no context "home"; there are work, nobody\n$/);
+    assert.equal(await run('context use nobody'), '0 Commands call nobody from now on\n');
+    assert.match(await run('consume'), /^1 error: .*UNAUTHENTICATED/);
+    assert.match(readFileSync(file, 'utf8'), /^# The cluster at work\.\ncurrent-context: nobody\n.* # All of it\.\n/s);
+    assert.equal(statSync(file).mode & 0o777, 0o600);
+  });
+
+  await context.test('where others may read its secrets the user is told', async () => {
+    write(contexts);
+    chmodSync(file, 0o644);
+    assert.match(
+      await run('consume'),
+      /^0 .*\nwarning: every user of this machine may read the secrets in \/.*config\.yaml: chmod 600 /s,
+    );
+    chmodSync(file, 0o600);
+  });
+
+  await context.test('a file that is wrong is told of, and not what stands there', async () => {
+    write(`contexts:\n  a: { key: ${secret} }`);
+    assert.match(
+      await run('consume'),
+      /^2 error: option '--context <name>': \/.*config\.yaml: contexts\.a has "key", /,
+    );
+  });
+});

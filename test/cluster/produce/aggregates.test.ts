@@ -1,0 +1,52 @@
+/** State that is made of events, and changed by many at once. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { shop } from '../../client/typed/shop.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+
+test(
+  'of many changes at once each rests on the state that the others have made',
+  withReadyCluster({}, async (cluster) => {
+    const seats = (name: string) =>
+      cluster
+        .client()
+        .aggregate<readonly string[]>(`/courses/${name}`, [], (taken, { namespace }) => [...taken, namespace]);
+    const take = (course: string, student: number) =>
+      seats(course).change((taken) => (taken.length < 5 ? [{ namespace: `/courses/${course}/seats/${student}` }] : []));
+    // Its characters would select the other course, too, if they stood for others.
+    await take('typescrip?', 0);
+    const results = await Promise.all(Array.from({ length: 12 }, (_, student) => take('typescript', student)));
+    assert.equal(results.filter((receipt) => receipt !== undefined).length, 5);
+    assert.equal((await seats('typescript').read()).length, 5);
+    assert.equal((await seats('typescrip?').read()).length, 1);
+  }),
+);
+
+test(
+  'a typed order is paid once, by a member of a group that is given typed events',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client().typed(shop);
+    const order = client.aggregate('/orders/7', { total: 0, isPaid: false }, (state, event) =>
+      event.template === '/orders/{id}/paid'
+        ? { ...state, isPaid: true }
+        : { ...state, total: state.total + event.data.total },
+    );
+    await order.change(() => [{ namespace: '/orders/7/placed', data: { customer: 'ann', total: 42 } }]);
+    for await (const delivery of client.group('billing', { glob: '/orders/*/placed' })) {
+      const { params, data } = delivery.event;
+      assert.equal(data.total, 42);
+      await delivery.respond([{ namespace: `/orders/${params.id}/paid`, data: { by: 'card' } }]);
+      break;
+    }
+    assert.deepEqual(await order.read(), { total: 42, isPaid: true });
+    const again = order.change(({ isPaid }) => (isPaid ? [] : [{ namespace: '/orders/7/paid', data: { by: 'cash' } }]));
+    assert.equal(await again, undefined);
+    const refused = new Error('it is paid');
+    await assert.rejects(
+      order.change(() => {
+        throw refused;
+      }),
+      refused,
+    );
+  }),
+);

@@ -1,0 +1,217 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { WebSocket } from 'ws';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
+import { outputOf } from '../../support/docs.js';
+import { readRequest } from '../../support/fakes/read-request.js';
+import { Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+interface Listening {
+  readonly heard: string[];
+  /** It had to go on at another node, and may have missed what came meanwhile. */
+  hasMoved: boolean;
+  /** It is on its way there. */
+  isMoving: boolean;
+}
+
+/** Follows a stream for what is not stored; resolves when it hears all that comes. */
+async function listen(client: FlotillaClient, options: ReadOptions = {}): Promise<Listening> {
+  const listening: Listening = { heard: [], hasMoved: false, isMoving: false };
+  const onReconnect = (): void => {
+    listening.hasMoved = true;
+    listening.isMoving = true;
+  };
+  await new Promise<void>((resolve, reject) => {
+    const onCaughtUp = (): void => {
+      listening.isMoving = false;
+      resolve();
+    };
+    const follow = async (): Promise<void> => {
+      const tail = client.tail({ fromNow: true, nonDurable: true, onCaughtUp, onReconnect, ...options });
+      for await (const event of tail) listening.heard.push(`${event.durable ? event.id : ''}${event.text()}`);
+    };
+    // It ends with the client.
+    follow().catch(reject);
+  });
+  return listening;
+}
+
+/** It has heard these, each once and in their order. */
+async function hears(listening: Listening, texts: readonly string[]): Promise<void> {
+  const last = texts.at(-1) ?? '';
+  await until(`${last} is heard`, () => listening.hasMoved || listening.heard.includes(last));
+  const heard = listening.heard.filter((text) => texts.includes(text));
+  assert.deepEqual(heard, listening.hasMoved ? texts.filter((text) => heard.includes(text)) : texts);
+}
+
+test('events that are not stored reach those who listen at any node, in order, and nobody else', async (context) => {
+  const cluster = await Cluster.plan({ isSecure: true });
+  context.after(() => cluster.close());
+  await cluster.start();
+  const { ca, identity } = cluster.key;
+  const admin = cluster.client({ ca, identity });
+  await admin.produce({ namespace: '/a', data: 'stored' });
+  const { secret: apiKey } = await admin.access.createKey('part', [
+    { actions: ['read', 'append'], streams: [], namespaces: ['/a/**'] },
+  ]);
+  const [follower] = await cluster.followers();
+  const publisher = cluster.client({ hosts: follower?.address, ca, identity });
+  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 0, 'nobody listens');
+
+  const at = (actor: number) => ({ hosts: cluster.node(actor).address, ca });
+  const all = await Promise.all([1, 2, 3].map((actor) => listen(cluster.client({ ...at(actor), identity }))));
+  const part = await listen(cluster.client({ ...at(2), apiKey }));
+  const some = await listen(cluster.client({ ...at(3), identity }), { glob: '/b/*', type: 'moved' });
+  const deaf = await listen(cluster.client({ ...at(1), identity }), { nonDurable: false });
+
+  const publishAndHear = async (from: number): Promise<void> => {
+    const texts = Array.from({ length: 50 }, (_, position) => `${from + position}`);
+    const isEven = (text: string): boolean => Number(text) % 2 === 0;
+    const nodes = await Promise.all(
+      texts.map((data) => publisher.publish([{ namespace: isEven(data) ? '/a/1' : '/b/1', type: 'moved', data }])),
+    );
+    assert.ok(nodes.every((count) => count > 0 && count <= 3));
+    for (const each of all) await hears(each, texts);
+    await hears(part, texts.filter(isEven));
+    await hears(
+      some,
+      texts.filter((text) => !isEven(text)),
+    );
+  };
+  await publishAndHear(0);
+  await admin.transferLeadership(follower?.actor);
+  const namespaces = ['/a/again', '/b/again'];
+  const listeners = [...all, part, some];
+  await until('all listen under another leader', async () => {
+    await publisher.publish(namespaces.map((namespace) => ({ namespace, type: 'moved', data: 'again' })));
+    // One may have heard it, and then have lost its node, which had not heard of the new leader in time.
+    return listeners.every(({ heard, isMoving }) => heard.includes('again') && !isMoving);
+  });
+  for (const each of listeners) each.hasMoved = false;
+  await publishAndHear(100);
+  const { id } = await admin.produce({ namespace: '/a/1', data: 'stored' });
+  for (const each of [...all, part, deaf])
+    await until('all hear what is stored', () => each.heard.includes(`${id}stored`));
+  assert.deepEqual(deaf.heard, [`${id}stored`]);
+  assert.equal((await admin.stream()).events, 2, 'nothing of it is stored');
+
+  const leader = await cluster.leader();
+  const silent = cluster.nodes.find((node) => node !== follower && node !== leader);
+  // The first listeners may have left a node that was slow for a second.
+  for (const { actor } of cluster.nodes) await listen(cluster.client({ ...at(actor), identity }));
+  silent?.pause();
+  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 2, 'a node that does not answer holds nobody up');
+  silent?.resume();
+  await cluster.ready();
+
+  const limited = cluster.client({ ...at(1), apiKey });
+  await assert.rejects(limited.publish([{ namespace: '/b/1' }]), { code: 'PERMISSION_DENIED' });
+  await assert.rejects(admin.publish([{ namespace: '/$dead/1' }]), { code: 'INVALID_ARGUMENT' });
+  await admin.setStream({ schemas: { '/a/**': { type: 'number' } }, deadLetters: true });
+  await assert.rejects(admin.publish([{ namespace: '/a/1', data: '"text"' }]), { code: 'SCHEMA_VIOLATION' });
+  await admin.setStream({ writer: 'books' });
+  await assert.rejects(admin.publish([{ namespace: '/b/1' }]), { code: 'PERMISSION_DENIED' });
+});
+
+test(
+  'one that listens too slowly gets the newest, and is told how many it has missed',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const reader = cluster.node(1).connect();
+    const heard: string[] = [];
+    let dropped = 0;
+    let isListening = false;
+    let goOn = (): void => undefined;
+    const held = new Promise<void>((resolve) => {
+      goOn = resolve;
+    });
+    const leaving = new AbortController();
+    const reading = reader
+      .serverStream('read', readRequest({ tail: true, nonDurable: true }), { signal: leaving.signal })
+      .receive(({ content }) => {
+        if (content?.$case === 'caughtUp') isListening = true;
+        if (content?.$case !== 'nonDurable') return undefined;
+        heard.push(...content.value.events.map(({ namespace }) => namespace));
+        dropped += content.value.dropped;
+        return held;
+      })
+      .catch(({ code }) => code);
+    await until('it listens', () => isListening);
+    const client = cluster.client();
+    const data = Buffer.alloc(512 * 1024, 'x');
+    const published = 64;
+    for (let position = 1; position <= published; position++)
+      await client.publish([{ namespace: `/${position}`, data }]);
+    goOn();
+    await until('it has caught up', () => heard.at(-1) === `/${published}`);
+    leaving.abort();
+    assert.equal(await reading, 'CANCELLED');
+    reader.close();
+    assert.ok(dropped > 0);
+    assert.equal(heard.length + dropped, published);
+  }),
+);
+
+test(
+  'the command line, event streams and websockets publish and hear them',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const node = cluster.node(1);
+    const url = `127.0.0.1:${node.port + 1000}/v1/streams/default`;
+    const post = async (body: unknown, headers: Record<string, string> = {}): Promise<readonly [number, string]> => {
+      const response = await fetch(`http://${url}/events`, {
+        method: 'POST',
+        body: JSON.stringify(body),
+        headers: { 'content-type': 'application/json', ...headers },
+      });
+      return [response.status, await response.text()];
+    };
+    const leaving = new AbortController();
+    const stream = await fetch(`http://${url}/events`, {
+      headers: { accept: 'text/event-stream' },
+      signal: leaving.signal,
+    });
+    let text = '';
+    const reading = (async () => {
+      for await (const piece of stream.body ?? []) text += Buffer.from(piece).toString();
+    })().catch(() => undefined);
+    const socket = new WebSocket(`ws://${url}/socket`);
+    const messages: unknown[] = [];
+    socket.on('message', (message) => messages.push(JSON.parse(String(message))));
+    socket.on('open', () => socket.send('{"op":"subscribe","id":"a","glob":["/a"]}'));
+    await until('the websocket has caught up', () => messages.length === 2);
+    const consuming = cluster.command(node, ['consume', '-t', '--non-durable', '--json', '-l', '1']);
+    const event = { namespace: '/a', data: 'x', durable: false };
+    await until('the command listens, too', async () => {
+      const { stdout } = await cluster.command(node, ['produce', '--non-durable', '-n', '/other', '-d', 'x']);
+      assert.equal(stdout, 'Successfully produced 1 events to /other; 1 nodes took them for listeners\n');
+      return text.includes('/other');
+    });
+
+    assert.deepEqual(await post([event, event]), [200, '{"nodes":1}\n']);
+    socket.send(JSON.stringify({ op: 'publish', ref: '7', events: [event] }));
+    await until('all of them are heard', () => messages.length === 5 || text.split('"/a"').length === 4);
+    await until('the answer has come', () => messages.some((each) => JSON.stringify(each).includes('published')));
+    await post({ namespace: '/stored' });
+    assert.equal((await consuming).code, 0);
+    leaving.abort();
+    await reading;
+    socket.terminate();
+    assert.match(
+      text,
+      /\n\nevent: non-durable\ndata: {"durable":false,"namespace":"\/a","timestamp":"[^"]+","data":"x"}\n\n/,
+    );
+    assert.equal(/^id: /m.test(text.split('"/stored"')[0]?.split('\n\n').slice(0, -1).join('\n\n') ?? ''), false);
+
+    assert.match((await post([event, { namespace: '/a' }])).join(), /^400,.*durable: some of the events/);
+    assert.match((await post(event, { 'idempotency-key': 'k' })).join(), /^400,.*durable: append-condition/);
+    assert.match((await post({ ...event, durable: 1 })).join(), /^400,.*events\[0\].durable: it must be true or false/);
+  }),
+);
+
+test(
+  'the example of docs/producing.md prints what it hears',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const output = await outputOf('producing.md', 'nonDurable', cluster.node(1));
+    assert.deepEqual(output.split('\n').sort(), ['', '1 node took it', 'false /cursors/ann { x: 3 }']);
+  }),
+);

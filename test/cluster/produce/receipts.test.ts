@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { withCluster } from '../../support/processes/cluster.js';
+import { COMMAND } from '../../support/processes/command-process.js';
+
+const PRELOAD = fileURLToPath(new URL('../../support/faults/held-syncs.cjs', import.meta.url));
+const HELD_MS = 300;
+const RECEIPTS = 5;
+
+test(
+  'a receipt says that two of three disks have synced the event: where two are slow, none comes before the first ' +
+    'of them',
+  withCluster({}, async (cluster, context) => {
+    for (const node of [cluster.node(1), cluster.node(2)]) {
+      node.program = ['--require', PRELOAD, COMMAND];
+      node.environment = { HELD_SYNCS_MS: String(HELD_MS) };
+    }
+    await cluster.start();
+    // Whoever leads, and whichever node is asked.
+    for (const node of cluster.nodes) {
+      const client = cluster.client({ hosts: [node.address], followLeader: false });
+      const tookMs: number[] = [];
+      while (tookMs.length < RECEIPTS) {
+        const beganMs = performance.now();
+        await client.produce({ namespace: '/receipts' });
+        tookMs.push(Math.round(performance.now() - beganMs));
+      }
+      context.diagnostic(`at node ${node.actor}: ${tookMs.join(', ')} ms`);
+      assert.ok(Math.min(...tookMs) >= HELD_MS, `node ${node.actor} gave a receipt too early: ${tookMs.join(', ')} ms`);
+    }
+  }),
+);

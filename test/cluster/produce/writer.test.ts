@@ -1,0 +1,42 @@
+/** A stream for one producer, on real nodes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+const DENIED = { code: 'PERMISSION_DENIED', message: /^only producer "books" may append to this stream/ };
+
+test(
+  'only the last holder of a name appends to a stream that has it as its writer',
+  withReadyCluster({}, async (cluster) => {
+    const run = (...args: string[]) => cluster.command(cluster.node(2), ['stream', ...args]);
+    assert.equal((await run('create', 'ledger', '--writer', 'books')).code, 0);
+    const client = cluster.client({ stream: 'ledger' });
+    await assert.rejects(client.produce({ namespace: '/a' }), DENIED);
+    const former = await client.openProducer('books');
+    await former.append([{ namespace: '/a' }]);
+    const holder = await cluster.client({ stream: 'ledger' }).openProducer('books');
+    await holder.append([{ namespace: '/b' }]);
+    await assert.rejects(former.append([{ namespace: '/c' }]), DENIED);
+
+    // A group works, and parks; what its members append is what others append.
+    for await (const delivery of client.group('readers')) {
+      if (delivery.event.namespace === '/b') break;
+      await assert.rejects(delivery.respond([{ namespace: '/c' }]), DENIED);
+      await delivery.park('it can not be answered');
+    }
+    const found = async (): Promise<string[]> => {
+      const namespaces: string[] = [];
+      for await (const { namespace } of client.read({ glob: ['/*', '/$parked/**'] })) namespaces.push(namespace);
+      return namespaces;
+    };
+    // The copy is on its way when the member goes on.
+    await until('the parked copy is there', async () => (await found()).length === 3);
+    assert.deepEqual(await found(), ['/a', '/b', '/$parked/readers/a']);
+
+    assert.match((await run('show', 'ledger')).stdout, /^writer +books$/m);
+    assert.deepEqual((await run('set', 'ledger', '--writer', 'no such/name')).code, 2);
+    assert.doesNotMatch((await run('set', 'ledger', '--writer', 'none')).stdout, /writer/);
+    await client.produce({ namespace: '/c' });
+  }),
+);

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { proto } from '../../../src/wire/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { hasItsShare } from '../../support/clients/stream-shares.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { readThrough } from '../../support/processes/cluster-node.js';
+import { until } from '../../support/until.js';
+
+test(
+  'streams move to nodes that join and away from one that leaves, under producers and kills, and lose nothing',
+  withCluster({ nodes: 5 }, async (cluster, context) => {
+    const [one, two, three, ...joining] = cluster.nodes;
+    assert.ok(one !== undefined && two !== undefined && three !== undefined);
+    const founders = [one, two, three];
+    for (const node of founders) node.peers = founders.map(({ address }) => address);
+    for (const node of joining) node.peers = [one.address];
+    for (const node of founders) node.start();
+    await cluster.ready();
+    const client = cluster.client();
+    const names = Array.from({ length: 8 }, (_, n) => `stream-${n}`);
+    for (const name of names) await client.createStream(name);
+    const producers = names.map((name) => {
+      const there = cluster.client({ stream: name });
+      return new RecordedProducers((event) => there.produce(event), { workers: 1, name });
+    });
+    const allProgress = async (): Promise<void> => {
+      await Promise.all(producers.map((producer) => producer.progress(20)));
+    };
+    await allProgress();
+    for (const node of joining) {
+      node.start();
+      for (const killed of [two, three]) {
+        await allProgress();
+        await killed.kill('SIGKILL');
+        killed.start();
+      }
+      await cluster.ready();
+    }
+    await hasItsShare(cluster, client);
+    await client
+      .removeMember(2)
+      .catch((error: unknown) => assert.match(String(error), /OUTCOME_UNKNOWN|being taken out/));
+    await allProgress();
+    await three.kill('SIGKILL');
+    three.start();
+    await until('the member has left', async () => {
+      const status = await client.status().catch(() => []);
+      return status.length > 0 && !status.some(({ actorId }) => actorId === 2);
+    });
+    await two.kill('SIGKILL');
+    await cluster.ready();
+    await allProgress();
+    await hasItsShare(cluster, client);
+    await Promise.all(producers.map((producer) => producer.stop()));
+    for (const [position, name] of names.entries()) {
+      const { actorIds } = (await client.streams()).find((stream) => stream.name === name) ?? assert.fail(name);
+      for (const actor of actorIds) {
+        const connection = cluster.node(actor).connect();
+        const dump = await readThrough(connection, { stream: name, consistency: proto.Consistency.CONFIRMED });
+        connection.close();
+        producers[position]?.verify(dump);
+      }
+    }
+    const refused = producers.reduce((sum, producer) => sum + producer.refused.size + producer.unknown.size, 0);
+    context.diagnostic(`${refused} events were refused, or have an unknown outcome`);
+    assert.equal(refused, 0);
+  }),
+);

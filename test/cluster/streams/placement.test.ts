@@ -1,0 +1,81 @@
+/** Where real nodes put streams. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { hasItsShare } from '../../support/clients/stream-shares.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+test(
+  'among members with equally many replicas a new stream goes to the one that stores least',
+  withReadyCluster({}, async (cluster) => {
+    const client = cluster.client();
+    const event = { namespace: '/large', data: Buffer.alloc(2 ** 18, 'x') };
+    for (const stream of ['a', 'b', 'c']) {
+      const { actorIds } = await client.createStream(stream, { replicas: 1 });
+      const producer = cluster.client({ stream });
+      if (!actorIds.includes(3)) for (let count = 0; count < 8; count++) await producer.produce(event);
+    }
+    const goesToThree = async (): Promise<boolean> => {
+      const { actorIds } = await client.createStream('next', { replicas: 1 });
+      await client.deleteStream('next');
+      return actorIds.includes(3);
+    };
+    await until('the leader has new figures, and chooses node 3', goesToThree, { everyMs: 500, timeoutMs: 20_000 });
+    assert.deepEqual(await client.balanceStreams(), [], 'bytes move nothing');
+  }),
+);
+
+test(
+  'a member that does not tell what it stores holds up no new stream, and comes last among its equals',
+  withReadyCluster({}, async (cluster, context) => {
+    const client = cluster.client({ hosts: cluster.node(2).address });
+    // Node 1 would be the first among equals. It must not lead the cluster when it stands still.
+    await client.drainMember(1);
+    await client.endDrain(1);
+    cluster.node(1).pause();
+    const beganMs = performance.now();
+    const { actorIds } = await client.createStream('orders', { replicas: 1 });
+    const tookMs = performance.now() - beganMs;
+    context.diagnostic(`the stream was made in ${Math.round(tookMs)} ms`);
+    assert.notDeepEqual(actorIds, [1]);
+    assert.ok(tookMs < 1500, `${tookMs} ms`);
+  }),
+);
+
+/** Makes three streams of one replica on nodes 1 and 2. Node 3 leads nothing, and `balance` would give it one. */
+async function withoutShareOfThree(cluster: Cluster): Promise<FlotillaClient> {
+  const client = cluster.client({ hosts: cluster.node(1).address });
+  await client.drainMember(3);
+  for (const stream of ['a', 'b', 'c']) await client.createStream(stream, { replicas: 1 });
+  await client.endDrain(3);
+  return client;
+}
+
+async function killThree(cluster: Cluster, client: FlotillaClient): Promise<void> {
+  await cluster.node(3).kill('SIGKILL');
+  await until('node 3 is missed', async () => (await client.status()).some(({ reachable }) => !reachable));
+}
+
+test(
+  'a member that died before a stream had moved to it can be removed',
+  withReadyCluster({}, async (cluster) => {
+    const client = await withoutShareOfThree(cluster);
+    cluster.node(3).pause();
+    const [{ stream } = assert.fail('nothing moves')] = await client.balanceStreams();
+    await killThree(cluster, client);
+    assert.deepEqual(await client.removeMember(3), [1, 2]);
+    await cluster.client({ stream }).produce({ namespace: '/after' });
+  }),
+);
+
+test(
+  'a member that died after the only replica of a stream had moved to it is not removed',
+  withReadyCluster({}, async (cluster) => {
+    const client = await withoutShareOfThree(cluster);
+    await client.balanceStreams();
+    await hasItsShare(cluster, client);
+    await killThree(cluster, client);
+    await assert.rejects(client.removeMember(3), { code: 'QUORUM_AT_RISK', message: /may still need actor 3/ });
+  }),
+);

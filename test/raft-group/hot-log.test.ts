@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { groupId, logIndex, term } from '../../src/base/index.js';
+import type { StateMachine } from '../../src/machine/index.js';
+import { HotLog } from '../../src/raft-group/log/hot-log.js';
+import { CacheBudget } from '../../src/raft-group/log/record-cache.js';
+import type { GroupObserver } from '../../src/raft-group/ports.js';
+import { openRecord } from '../../src/wire/index.js';
+import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
+
+const GROUP = groupId(1);
+const unobserved = {} as GroupObserver;
+
+function newLog(cacheBytes: number): { storage: MemoryStorage; log: HotLog } {
+  const storage = new MemoryStorage(
+    new Map([[GROUP, emptyGroupDisk({ voters: [], outgoing: [], learners: [], members: [] }, NOTHING)]]),
+  );
+  return { storage, log: new HotLog(storage.group(GROUP), new CacheBudget(cacheBytes), unobserved) };
+}
+
+/** What runs on the group does not matter here. */
+const NOTHING_APPLIED: StateMachine = {
+  appliedIndex: logIndex(0),
+  expendableIndex: logIndex(0),
+  apply: () => undefined,
+  encode: () => new Uint8Array(0),
+};
+const NOTHING = { initial: () => NOTHING_APPLIED, decode: () => NOTHING_APPLIED };
+
+test('indexOfTime is that of the plain list, whatever is in memory and whatever is stored', async () => {
+  const write = fc.record({ timestampMs: fc.nat(20), isEvents: fc.boolean() });
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(write, { maxLength: 20 }),
+      fc.nat(20),
+      fc.nat(10_000),
+      fc.nat(20),
+      async (writes, stored, cacheBytes, cut) => {
+        const { storage, log } = newLog(cacheBytes);
+        const records = writes.map(({ timestampMs, isEvents }) =>
+          isEvents
+            ? log.seal({ kind: 'events', term: term(0), eventCount: 1, payloadBytes: 48, appendedMs: timestampMs })
+            : log.seal({ kind: 'no-op', term: term(0), eventCount: 0, payloadBytes: 48 }),
+        );
+        const durable = records.slice(0, stored);
+        await storage.persist([{ group: GROUP, records: durable }]);
+        log.evict(logIndex(durable.length));
+        const begin = durable[Math.min(cut, durable.length) - 1];
+        if (begin !== undefined) log.beginAfter({ ...begin, nextCounter: begin.firstCounter });
+        for (let time = 0; time <= 21; time++) {
+          let latest = 0;
+          const expected = records.find(({ index, kind }, position) => {
+            if (kind === 'events') latest = Math.max(latest, writes[position]?.timestampMs ?? 0);
+            return index > (begin?.index ?? 0) && latest >= time;
+          });
+          assert.equal(await log.indexOfTime(({ timeMs }) => timeMs >= time), expected?.index, `time ${time}`);
+        }
+      },
+    ),
+  );
+});
+
+test('cached records keep no more memory than they count for, whatever they were made or sent with', () => {
+  const cacheBytes = 1024 * 1024;
+  const [{ log: leader }, { log: follower }] = [newLog(cacheBytes), newLog(cacheBytes)];
+  for (let count = 0; count < 1000; count++) {
+    const { bytes } = leader.seal({ kind: 'no-op', term: term(0), eventCount: 0, payloadBytes: 48 });
+    // Whatever else a node does takes from Node's pool, too; and a message has more in it than one group's record.
+    const message = Buffer.concat([Buffer.alloc(3000), bytes]);
+    follower.replaceFrom([openRecord(message.subarray(3000))]);
+  }
+  for (const log of [leader, follower]) {
+    const records = log.hot(logIndex(1), log.tail.index, cacheBytes) ?? [];
+    const buffers = new Set(records.flatMap(({ bytes, payload }) => [bytes.buffer, payload.buffer]));
+    assert.equal(records.length, 1000);
+    assert.equal(
+      [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0),
+      100_000,
+    );
+  }
+});

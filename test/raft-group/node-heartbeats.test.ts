@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId } from '../../src/base/index.js';
+import { NodeHeartbeats } from '../../src/raft-group/host/node-heartbeats.js';
+import { Deadlines } from '../../src/raft-group/index.js';
+import { ManualClock } from '../support/fakes/manual-clock.js';
+
+const [one, two] = [actorId(1), actorId(2)];
+
+/** What a node that watches others, and is watched by `two`, has said and told until each moment. */
+class Watching {
+  readonly said: string[] = [];
+  readonly heartbeats: NodeHeartbeats;
+  private readonly clock = new ManualClock();
+
+  constructor() {
+    this.heartbeats = new NodeHeartbeats({
+      clock: this.clock,
+      deadlines: new Deadlines(this.clock, 50),
+      silenceMs: 900,
+      watched: () => [two],
+      heartbeat: (to) => this.said.push(`heartbeat to ${to}`),
+      onPresence: (peer, state) => this.said.push(`${peer} ${state}`),
+    });
+  }
+
+  /** What has come of so much time. */
+  after(ms: number): string[] {
+    for (let passed = 0; passed < ms; passed += 10) {
+      this.clock.stall(10);
+      this.clock.runTimers();
+    }
+    return this.said.splice(0);
+  }
+}
+
+test('a node that is not heard for the time of silence is told of once, until it is heard again', () => {
+  const watching = new Watching();
+  const told = (ms: number): string[] => watching.after(ms).filter((each) => !each.startsWith('heartbeat'));
+  watching.heartbeats.heard(one);
+  watching.heartbeats.heard(two);
+  assert.deepEqual(told(500), ['1 present', '2 present']);
+  watching.heartbeats.heard(one);
+  assert.deepEqual(told(390), []);
+  assert.deepEqual(told(10), ['2 silent']);
+  assert.deepEqual(told(490), []);
+  assert.deepEqual(told(10), ['1 silent']);
+  watching.heartbeats.heard(two);
+  assert.deepEqual(told(10), ['2 present']);
+});
+
+test('a node says three times per time of silence that it is alive, and nothing while it hears no other', () => {
+  const watching = new Watching();
+  assert.deepEqual(watching.after(2000), []);
+  watching.heartbeats.heard(one);
+  assert.deepEqual(watching.after(10), ['1 present', 'heartbeat to 2']);
+  assert.deepEqual(watching.after(600), ['heartbeat to 2', 'heartbeat to 2']);
+});
+
+test('nodes say it at the same times of day, whenever they have begun', () => {
+  const momentsAfter = (begunMs: number): number[] => {
+    const watching = new Watching();
+    watching.after(begunMs);
+    watching.heartbeats.heard(one);
+    watching.after(200 - begunMs);
+    return Array.from({ length: 60 }, (_, step) => step).filter(() => watching.after(10).length > 0);
+  };
+  assert.equal(momentsAfter(0).length, 2);
+  assert.deepEqual(momentsAfter(170), momentsAfter(0));
+});

@@ -1,0 +1,41 @@
+import { type Caller, type ErrorCode, unrestricted } from '../../../src/base/index.js';
+import { type Api, HttpServer } from '../../../src/http/index.js';
+import type { Service } from '../../../src/service/index.js';
+import { serviceOfNobody } from '../fakes/untouchable.js';
+
+const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
+
+/** HTTP servers whose service has some use cases, and refuses the others. */
+export class HttpApis {
+  readonly answered: (readonly [string, ErrorCode | 'OK'])[] = [];
+  readonly defects: unknown[] = [];
+  private readonly open: HttpServer[] = [];
+
+  /** Resolves with HOST:PORT. */
+  async serve(
+    useCases: { readonly [Name in keyof Service]?: Partial<Service[Name]> },
+    authenticate: Api['authenticate'] = (): Caller => unrestricted('a test'),
+    origins: readonly string[] = [],
+  ): Promise<string> {
+    const server = new HttpServer({
+      readiness: () => ({ ready: true, reasons: [] }),
+      exposition: async () => ({ contentType: 'text/plain', body: '' }),
+      api: {
+        service: { ...serviceOfNobody(), ...useCases } as Service,
+        authenticate,
+        onAnswered: (call, _, code) => this.answered.push([call, code]),
+        onDefect: (error) => this.defects.push(error),
+      },
+      origins,
+      logger: quiet,
+    });
+    this.open.push(server);
+    return `127.0.0.1:${await server.listen('127.0.0.1', 0)}`;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.open.splice(0).map((server) => server.close()));
+    this.answered.length = 0;
+    this.defects.length = 0;
+  }
+}

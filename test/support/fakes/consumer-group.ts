@@ -1,0 +1,45 @@
+import { actorId, counter, present } from '../../../src/base/index.js';
+import {
+  type ConsumerGroup,
+  ConsumerGroups,
+  type GroupSettings,
+  type Webhook,
+} from '../../../src/machine/stream/index.js';
+import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/open-event.js';
+
+export const GROUP_SETTINGS: GroupSettings = {
+  filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
+  order: 'namespace',
+  ackTimeoutMs: 30_000,
+  maxDeliveries: 20,
+  backoffMs: 1000,
+  backoffMaxMs: 300_000,
+  maxInFlight: 65_536,
+  maxInFlightPerMember: 1000,
+};
+
+/** The group `a`, which has just been made. */
+export function groupAt(position: number): ConsumerGroup {
+  const groups = new ConsumerGroups();
+  groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position }, counter(1));
+  return present(groups.get('a'), 'it was made');
+}
+
+export const WEBHOOK: Webhook = {
+  url: 'https://shop.example/hook',
+  format: 'json',
+  secrets: [],
+  timeoutMs: 10_000,
+  maxRedirects: 0,
+  maxPerMinute: 0,
+  onUndeliverable: 'park',
+  pausedFor: '',
+  incarnation: '',
+};
+
+/** One without data. */
+export function openEvent(at: number, namespace = '/a'): OpenEvent {
+  const id = { counter: counter(at), actor: actorId(1) };
+  const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
+  return new EventCopier().copy({ id, namespace, timestampMs: 0, data: new Uint8Array(0), ...nothing });
+}

@@ -1,0 +1,397 @@
+import assert from 'node:assert/strict';
+import { setImmediate as turn } from 'node:timers/promises';
+import {
+  type ActorId,
+  actorId,
+  type GroupId,
+  groupId,
+  LIMITS,
+  logIndex,
+  present,
+  type Random,
+} from '../../../src/base/index.js';
+import { CLUSTER_GROUP, type Cluster, MACHINES, type Speaker } from '../../../src/cluster/index.js';
+import { CLUSTER_KIND } from '../../../src/machine/cluster/index.js';
+import { STREAM_KIND } from '../../../src/machine/stream/index.js';
+import type { Settings } from '../../../src/raft/index.js';
+import { CLOCK_CHECKS, type GroupHost, type Timer } from '../../../src/raft-group/index.js';
+import { Links } from '../../../src/sim/runtime/links.js';
+import { Host, type Letter, Process, Turns } from '../../../src/sim/runtime/process.js';
+import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
+import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
+import {
+  batchesOf,
+  type LogRecord,
+  type Membership,
+  type PackedBody,
+  packBody,
+  SPOKEN_VERSIONS,
+} from '../../../src/wire/index.js';
+import { memberOf, Observed } from './group-parts.js';
+import { emptyGroupDisk, type GroupDisk, MemoryStorage } from './memory-storage.js';
+
+export const CLUSTER_ID = 'c'.repeat(32);
+export const GROUP: GroupId = groupId(1);
+export const SETTINGS: Settings = {
+  electionTimeoutMs: 1000,
+  heartbeatIntervalMs: 100,
+  replicationWindow: { bytes: 1024 * 1024, messages: 16 },
+};
+const NOBODY: Membership = { voters: [], outgoing: [], learners: [], members: [] };
+
+export interface TestClusterOptions {
+  /** Default: three. */
+  readonly founders?: readonly number[];
+  /** Nodes that no group names; the test starts them. */
+  readonly spares?: readonly number[];
+  /** Default: one, which is GROUP. */
+  readonly streams?: number;
+  readonly cacheBytes?: number;
+  /** Whether groups in which nothing happens quiesce. Default: they do not. */
+  readonly quiescence?: boolean;
+  /** Whether the configurations of all groups follow the members in group 0. Default: they stay as they are. */
+  readonly reconciles?: boolean;
+  /** Of the log of group 0. Default: one, so that it is cut as soon as a record is applied. */
+  readonly segmentRecords?: number;
+  /** Default: never. */
+  readonly replaceAfterMs?: number;
+  /** What sends for webhooks, on every node. Default: nothing does. */
+  readonly webhooks?: WebhookTransport;
+  /** Default: of several nodes, the one with the lowest actor id stands for election first. */
+  readonly random?: Random;
+}
+
+/**
+ * Nodes on the simulator's hosts and links, without its faults: what is said arrives at once, in order, and time passes
+ * when the test says so. What goes wrong is what the test does.
+ */
+export class TestCluster {
+  readonly nodes = new Map<ActorId, TestNode>();
+  readonly streams: readonly GroupId[];
+  /** What nodes have said to each other, since a test last emptied it. */
+  said: Letter[] = [];
+  /** What gets lost on its way, with nobody the wiser. */
+  loses: (letter: Letter) => boolean = () => false;
+  /** What waits on its way until {@link deliver}. */
+  holds: (letter: Letter) => boolean = () => false;
+  /** Whether a node can be asked for the time. */
+  telling: (actor: ActorId) => boolean = () => true;
+  private readonly options: TestClusterOptions;
+  private readonly founders: Membership;
+  private readonly disks = new Map<ActorId, Map<GroupId, GroupDisk>>();
+  private readonly queue = new EventQueue();
+  private readonly turns = new Turns(this.queue);
+  private readonly links: Links;
+  private held: (() => void)[] = [];
+
+  constructor(options: TestClusterOptions = {}) {
+    this.options = options;
+    const members = (options.founders ?? [1, 2, 3]).map((actor) => memberOf(actorId(actor)));
+    this.founders = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
+    this.streams = Array.from({ length: options.streams ?? 1 }, (_, position) => groupId(position + 1));
+    this.links = new Links({
+      queue: this.queue,
+      turns: this.turns,
+      hosts: this.nodes,
+      answerMs: LIMITS.outcomeWaitMs,
+      newsMs: () => 0,
+      network: {
+        carry: (letter, deliver) => this.carry(letter, () => deliver(letter, 0)),
+        loses: () => false,
+        delayMs: () => 0,
+      },
+    });
+    for (const actor of this.founders.voters) this.disks.set(actor, this.newDisks(this.founders));
+    for (const spare of options.spares ?? []) this.emptyDisk(spare);
+    for (const actor of this.founders.voters) this.start(actor);
+  }
+
+  // Nodes
+
+  node(actor: number): TestNode {
+    return present(this.nodes.get(actorId(actor)), `node ${actor} does not run`);
+  }
+
+  stream(actor: number, group: number = GROUP): Stream {
+    return present(this.node(actor).streams.get(groupId(group)), `node ${actor} has no stream ${group}`);
+  }
+
+  /** Starts a node from what is on its disk; another `speaker` is another node under its actor id. */
+  start(actor: number, speaker: Partial<Speaker> = {}): TestNode {
+    const { random, quiescence = false, reconciles, cacheBytes = 1024 * 1024 } = this.options;
+    const storage = new MemoryStorage(present(this.disks.get(actorId(actor)), `there is no node ${actor}`), MACHINES);
+    const node = new TestNode({ ...memberOf(actorId(actor)), versions: SPOKEN_VERSIONS, ...speaker }, storage);
+    let drawn = 0;
+    const process: Process = new Process({
+      host: node,
+      turns: this.turns,
+      clockOn: (schedule) => new TestClock({ queue: this.queue, schedule, rate: 1, offsetMs: () => 0 }),
+      clockChecks: CLOCK_CHECKS,
+      random: random ?? (() => (actor % 10) / 10 + ++drawn / 2 ** 30),
+      settings: { ...SETTINGS, quiescence },
+      cacheBytes,
+      founding:
+        reconciles === true
+          ? { clusterId: CLUSTER_ID, members: this.founders.members.map(({ actor: founder }) => memberOf(founder)) }
+          : undefined,
+      replaceAfterMs: this.options.replaceAfterMs,
+      hosted: (group) => ({
+        group,
+        observer: group === GROUP ? node.observed : new Observed(),
+        ...(this.options.webhooks && { webhooks: this.options.webhooks }),
+      }),
+      links: {
+        send: (letter) => this.links.send(letter),
+        tellClock: (to, message) => this.telling(to) && this.links.tellClock(node.actor, to, message),
+        forward: (to, batch) => this.links.forward(process, to, batch),
+        hasLetGo: async (to, seat, group) => (await this.nodes.get(to)?.running.part?.hasLetGo(seat, group)) === true,
+      },
+      onUnknownGroup: (group) => node.unknownGroups.push(group),
+      onFailed: (error) => node.fatal.push(error),
+    });
+    node.process = process;
+    this.nodes.set(node.actor, node);
+    process.takePart(storage);
+    process.start();
+    this.links.open(node);
+    return node;
+  }
+
+  /**
+   * Kills a node. What its storage has not confirmed is lost, and nobody who waits there hears of it. `news`: whether
+   * the others' links say that its process is gone.
+   */
+  crash(actor: number, news: 'refused' | 'none' = 'none'): void {
+    const node = this.node(actor);
+    node.running.kill();
+    node.process = undefined;
+    this.nodes.delete(node.actor);
+    if (news === 'refused') for (const peer of this.nodes.values()) this.links.tell(peer, node, 'refused');
+  }
+
+  /** An empty disk: the node that is started on it is to be another one than before. */
+  emptyDisk(actor: number): void {
+    this.disks.set(actorId(actor), this.newDisks(NOBODY));
+  }
+
+  // Links
+
+  /** Nobody hears a node any more, nor does it hear anybody, and no link tells of it. */
+  cut(actor: number): void {
+    for (const peer of this.disks.keys()) {
+      this.links.cut(actorId(actor), peer);
+      this.links.cut(peer, actorId(actor));
+    }
+  }
+
+  heal(): void {
+    this.links.heal();
+  }
+
+  /** Delivers what was held back. */
+  deliver(): void {
+    this.holds = () => false;
+    for (const deliver of this.held.splice(0)) deliver();
+  }
+
+  // Time
+
+  /** Everything that is due, and whatever follows from it, until nothing moves. Time stands still. */
+  async settle(): Promise<void> {
+    for (let quiet = 0, turns = 0; quiet < 3; turns++) {
+      if (turns > 5000) throw new Error('five thousand turns, and something still moves');
+      quiet = (await this.turn()) ? 0 : quiet + 1;
+    }
+  }
+
+  /** What is due now, and not yet what follows from it. True where there was anything. */
+  async turn(): Promise<boolean> {
+    const isDue = this.queue.nextMs <= this.queue.nowMs;
+    let isOver = false;
+    this.queue.after(0, () => {
+      isOver = true;
+    });
+    while (!isOver) this.queue.runNext();
+    await turn();
+    return isDue;
+  }
+
+  /** Lets time pass. Where actors are named, the others do not look at their clocks before they are to again. */
+  async advance(ms: number, ...actors: number[]): Promise<void> {
+    const untilMs = this.queue.nowMs + ms;
+    for (const { actor, clock } of this.nodes.values()) clock.ignore(actors.length > 0 && !actors.includes(actor));
+    await this.settle();
+    while (this.queue.nextMs <= untilMs) {
+      this.queue.nowMs = this.queue.nextMs;
+      await this.settle();
+    }
+    this.queue.nowMs = untilMs;
+  }
+
+  /** Lets time pass until `holds`, for at most so long; returns how long it took. */
+  async advanceUntil(what: string, withinMs: number, holds: () => boolean, ...actors: number[]): Promise<number> {
+    for (let passed = 0; ; passed += 10) {
+      if (holds()) return passed;
+      if (passed >= withinMs) throw new Error(`not within ${withinMs} ms: ${what}`);
+      await this.advance(10, ...actors);
+    }
+  }
+
+  async elect(actor: number): Promise<void> {
+    const { group } = this.stream(actor);
+    await this.advanceUntil(`node ${actor} is elected`, 5000, () => group.role === 'leader', actor);
+    await this.commitIsKnown();
+  }
+
+  /** Lets everybody hear of what is committed: where no append follows, the leader tells it a little later. */
+  async commitIsKnown(): Promise<void> {
+    await this.settle();
+    await this.advance(LIMITS.commitNoticeMs);
+  }
+
+  // What there is
+
+  /** By stream; undefined where the running nodes do not agree, or that one does not lead. */
+  leaders(): (ActorId | undefined)[] {
+    return this.streams.map((id) => {
+      const groups = [...this.nodes.keys()].map((actor) => this.stream(actor, id).group);
+      const [leader, ...others] = new Set(groups.map((group) => group.leader));
+      return others.length === 0 && groups.some(({ role, self }) => role === 'leader' && self === leader)
+        ? leader
+        : undefined;
+    });
+  }
+
+  get allLed(): boolean {
+    return this.leaders().every((leader) => leader !== undefined);
+  }
+
+  get allQuiesced(): boolean {
+    return [...this.nodes.values()].every(({ groups }) => [...groups.all].every(({ isQuiesced }) => isQuiesced));
+  }
+
+  /** A node's committed events, in order: `1.2` is counter 1, taken in by node 2. */
+  async eventsOf(actor: number): Promise<string[]> {
+    const records = await this.recordsOf(actor, this.stream(actor).group.commitIndex);
+    return records
+      .filter(({ kind }) => kind === 'events')
+      .flatMap((record) => batchesOf(record))
+      .flatMap(({ header }) =>
+        Array.from({ length: header.count }, (_, at) => `${header.baseCounter + at}.${header.actor}`),
+      );
+  }
+
+  /** From the log's begin on. */
+  async recordsOf(actor: number, through: number): Promise<LogRecord[]> {
+    const { group } = this.stream(actor);
+    const records: LogRecord[] = [];
+    for (let next = group.begin.index + 1; next <= through; ) {
+      const part = await group.read(logIndex(next), logIndex(through), 4096);
+      if (part.length === 0) throw new Error(`node ${actor} gives out nothing at ${next}`);
+      records.push(...part);
+      next += part.length;
+    }
+    return records;
+  }
+
+  private carry(letter: Letter, deliver: () => void): boolean {
+    // A link notices soon that nobody is there any more.
+    if (!this.nodes.has(letter.to)) return false;
+    this.said.push(letter);
+    if (this.holds(letter)) this.held.push(deliver);
+    else if (!this.loses(letter)) deliver();
+    return true;
+  }
+
+  private newDisks(membership: Membership): Map<GroupId, GroupDisk> {
+    return new Map([
+      [CLUSTER_GROUP, { ...emptyGroupDisk(membership, CLUSTER_KIND), segmentRecords: this.options.segmentRecords }],
+      ...this.streams.map((group) => [group, emptyGroupDisk(membership, STREAM_KIND)] as const),
+    ]);
+  }
+}
+
+/** One run of a node. */
+export class TestNode extends Host {
+  readonly storage: MemoryStorage;
+  /** What the group of the first stream has told. */
+  readonly observed = new Observed();
+  readonly unknownGroups: GroupId[] = [];
+  /** What it could not go on with. */
+  readonly fatal: unknown[] = [];
+
+  constructor(speaker: Speaker, storage: MemoryStorage) {
+    super(speaker);
+    this.storage = storage;
+  }
+
+  get clock(): TestClock {
+    const { clock } = this.running;
+    assert(clock instanceof TestClock);
+    return clock;
+  }
+
+  get groups(): GroupHost {
+    return present(this.running.groups, 'it takes part');
+  }
+
+  get cluster(): Cluster {
+    return present(this.running.cluster, 'it takes part');
+  }
+
+  get streams(): StreamHost {
+    return present(this.running.streams, 'it takes part');
+  }
+
+  get running(): Process {
+    return present(this.process, `node ${this.actor} does not run`);
+  }
+}
+
+/** A clock at which its node does not look while others' time passes. */
+class TestClock extends HostClock {
+  /** What an operator does to the time of day. */
+  utcOffsetMs = 0;
+  /** Timers that have neither fired nor been cancelled. */
+  timers = 0;
+  private isIgnored = false;
+  private late: (() => void)[] = [];
+
+  override utcMs(): number {
+    return super.utcMs() + this.utcOffsetMs;
+  }
+
+  override after(delayMs: number, run: () => void): Timer {
+    this.timers++;
+    let isOver = false;
+    const end = (): void => {
+      if (!isOver) this.timers--;
+      isOver = true;
+    };
+    const fire = (): void => {
+      if (isOver) return;
+      end();
+      run();
+    };
+    super.after(delayMs, () => {
+      if (this.isIgnored) this.late.push(fire);
+      else fire();
+    });
+    return { cancel: end };
+  }
+
+  ignore(isIgnored: boolean): void {
+    this.isIgnored = isIgnored;
+    if (!isIgnored) for (const fire of this.late.splice(0)) this.soon(fire);
+  }
+}
+
+/** A batch of so many events. */
+export function batch(count = 1, dataBytes = 8): PackedBody {
+  return packBody(
+    Array.from({ length: count }, (_, position) => ({
+      namespace: `/n/${position % 3}`,
+      data: Buffer.alloc(dataBytes, position),
+    })),
+  );
+}

@@ -1,0 +1,37 @@
+import { LIMITS } from '../../../src/base/index.js';
+import { Service, type ServiceOptions } from '../../../src/service/index.js';
+
+/** What is touched before the caller is known to be allowed fails the test. */
+function untouchable<Type extends object>(name: string): Type {
+  const proxy = new Proxy(() => undefined, {
+    get: (_, key) => {
+      throw new Error(`${name}.${String(key)} was looked at before the caller was known to be allowed`);
+    },
+    apply: () => {
+      throw new Error(`${name} was called before the caller was known to be allowed`);
+    },
+  });
+  UNTOUCHABLE.add(proxy);
+  return proxy as unknown as Type;
+}
+
+const UNTOUCHABLE = new Set<unknown>();
+
+export function isUntouchable(value: unknown): boolean {
+  return UNTOUCHABLE.has(value);
+}
+
+/** A service that can do nothing but refuse. */
+export function serviceOfNobody(): Service {
+  const options: Omit<ServiceOptions, 'newAllowance'> = {
+    streams: untouchable('streams'),
+    limits: { eventDataBytes: LIMITS.eventDataBytes },
+    metrics: untouchable('metrics'),
+    storage: untouchable('storage'),
+    view: untouchable('view'),
+    askNode: untouchable('askNode'),
+    relay: untouchable('relay'),
+    tokens: untouchable('tokens'),
+  };
+  return new Service({ ...options, newAllowance: () => untouchable('allowance') });
+}

@@ -1,0 +1,157 @@
+import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LongestGaps } from '../clients/longest-gaps.js';
+import type { Cluster } from '../processes/cluster.js';
+import type { ClusterNode } from '../processes/cluster-node.js';
+import { until } from '../until.js';
+import { LinkProxy } from './link-proxy.js';
+
+interface Place {
+  readonly cluster: Cluster;
+  readonly leader: ClusterNode;
+  /** Between this process and the leader. */
+  readonly clients: LinkProxy;
+}
+
+/** A way in which a cluster loses its leader, and gets that node back. */
+export interface LeaderOutage {
+  readonly begin: (place: Place) => unknown;
+  readonly end: (place: Place) => unknown;
+  /** It cuts links: the cluster has to have proxies. */
+  readonly isCut?: true;
+}
+
+const heal: LeaderOutage['end'] = ({ cluster, clients }) => {
+  cluster.network.heal();
+  clients.heal();
+};
+
+export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
+  'is killed': {
+    begin: ({ leader }) => leader.kill(),
+    end: ({ leader }) => leader.start(),
+  },
+  'is paused': {
+    begin: ({ leader }) => leader.pause(),
+    end: ({ leader }) => leader.resume(),
+  },
+  'is heard by nobody': {
+    isCut: true,
+    begin: ({ cluster, leader, clients }) => {
+      cluster.network.silence(leader.actor);
+      clients.cut('back');
+    },
+    end: heal,
+  },
+  'hears nobody': {
+    isCut: true,
+    begin: ({ cluster, leader, clients }) => {
+      cluster.network.deafen(leader.actor);
+      clients.cut('there');
+    },
+    end: heal,
+  },
+  'is heard by no node': {
+    isCut: true,
+    begin: ({ cluster, leader }) => cluster.network.silence(leader.actor),
+    end: heal,
+  },
+  'hears no node': {
+    isCut: true,
+    begin: ({ cluster, leader }) => cluster.network.deafen(leader.actor),
+    end: heal,
+  },
+};
+
+interface Measuring {
+  /** A created stream; absent: `default`. */
+  readonly stream?: string | undefined;
+  readonly lastsMs: number;
+  readonly afterwardsMs?: number;
+}
+
+/** By client, then by kind of call: milliseconds. */
+export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
+
+/**
+ * How long clients went without a success at most, while the cluster lost its leader for `lastsMs` and for
+ * `afterwardsMs` after that. One client follows the leader; the others stay with the node that they begin with, as long
+ * as that answers.
+ */
+export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: Measuring): Promise<Gaps> {
+  const proxies = new Map<ClusterNode, LinkProxy>();
+  for (const node of cluster.nodes) proxies.set(node, await LinkProxy.to(node.port));
+  if (outage.isCut === true) dialThrough(proxies);
+  try {
+    return await measured(cluster, proxies, outage, measuring);
+  } finally {
+    // One that listens would keep the process of a failed test alive.
+    for (const proxy of proxies.values()) await proxy.close();
+  }
+}
+
+async function measured(
+  cluster: Cluster,
+  proxies: ReadonlyMap<ClusterNode, LinkProxy>,
+  { begin, end }: LeaderOutage,
+  { stream, lastsMs, afterwardsMs = 0 }: Measuring,
+): Promise<Gaps> {
+  const { leader, holders } = await replicasOf(cluster, stream);
+  const others = cluster.nodes.filter((node) => node !== leader);
+  const follower = others.find((node) => holders.includes(node)) ?? leader;
+  const outsider = others.find((node) => !holders.includes(node));
+  const clients = proxies.get(leader);
+  if (clients === undefined) throw new Error('each node has a proxy');
+  const place = { cluster, leader, clients };
+  const stayingAt = (name: string, nodes: readonly ClusterNode[]): LongestGaps =>
+    new LongestGaps(name, () =>
+      cluster.client({ stream, hosts: nodes.map(({ address }) => address), followLeader: false }),
+    );
+  const all = {
+    'at any node': new LongestGaps('any', () => cluster.client({ stream })),
+    'at a follower': stayingAt('follower', [follower]),
+    'at the leader': stayingAt('leader', [leader, ...others]),
+    ...(outsider && { 'at a node without a replica': stayingAt('outsider', [outsider]) }),
+  };
+  const each = Object.values(all);
+  await Promise.all(each.map((gaps) => gaps.start()));
+  await Promise.all(each.map((gaps) => gaps.moving()));
+  for (const gaps of each) gaps.begin();
+  await begin(place);
+  await sleep(lastsMs);
+  const longest = (): Gaps => Object.fromEntries(Object.entries(all).map(([name, gaps]) => [name, gaps.longest]));
+  let found = longest();
+  await end(place);
+  if (afterwardsMs > 0) {
+    await sleep(afterwardsMs);
+    found = longest();
+  }
+  await Promise.all(each.map((gaps) => gaps.moving()));
+  await Promise.all(each.map((gaps) => gaps.stop()));
+  return found;
+}
+
+async function replicasOf(
+  cluster: Cluster,
+  stream: string | undefined,
+): Promise<{ readonly leader: ClusterNode; readonly holders: readonly ClusterNode[] }> {
+  if (stream === undefined) return { leader: await cluster.leader(), holders: cluster.nodes };
+  const client = cluster.client({ stream });
+  return await until('the stream has a leader', async () => {
+    const { replicas } = await client.stream();
+    const leading = replicas.find(({ leader }) => leader);
+    const holders = replicas.map(({ actorId }) => cluster.node(actorId));
+    return leading && { leader: cluster.node(leading.actorId), holders };
+  });
+}
+
+/** From now on this process dials the nodes through proxies. */
+function dialThrough(proxies: ReadonlyMap<ClusterNode, LinkProxy>): void {
+  const ports = [...proxies].map(([node, proxy]) => [node.port, proxy.port]);
+  process.env['DIAL_THROUGH'] = JSON.stringify(Object.fromEntries(ports));
+  const require = createRequire(import.meta.url);
+  const path = require.resolve('./dial-through.cjs');
+  // Each cluster has its own ports.
+  Reflect.deleteProperty(require.cache, path);
+  require(path);
+}

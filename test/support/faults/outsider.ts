@@ -1,0 +1,272 @@
+/**
+ * An outsider knows what every node tells every caller: the cluster's id, and each member's actor, instance and
+ * address. It sends every message between nodes with every field forged.
+ */
+import assert from 'node:assert/strict';
+import {
+  ACTIONS,
+  actorId,
+  type ErrorCode,
+  FlotillaError,
+  type Member,
+  present,
+  type Random,
+} from '../../../src/base/index.js';
+import { CallerHandshake } from '../../../src/peer/handshake.js';
+import { type ChannelSecurity, RpcClient } from '../../../src/rpc/index.js';
+import { encodePlainData, NodeKey, proto, SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+
+const CALL_MS = 2000;
+const MEET_MS = 10_000;
+
+type Peer = RpcClient<typeof proto.PeerServiceDefinition>;
+type Pick = <Choice>(choices: readonly Choice[]) => Choice;
+
+/** Numbers that have broken something once, and some that are likely. */
+const NUMBERS = [0, 1, 2, 3, 7, 50, 1000, 65_536, 2 ** 31, 2 ** 32, 2 ** 40, Number.MAX_SAFE_INTEGER];
+
+function anyMessage(pick: Pick): NonNullable<proto.DeliverRequest['message']> {
+  const number = (): number => pick(NUMBERS);
+  const flag = (): boolean => pick([true, false]);
+  const bytes = (): Uint8Array => Buffer.alloc(pick([0, 1, 52, 60, 1000]), pick([0, 1, 255]));
+  const messages: readonly (() => NonNullable<proto.DeliverRequest['message']>)[] = [
+    () => ({
+      $case: 'voteRequest',
+      value: { term: number(), lastIndex: number(), lastTerm: number(), preVote: flag(), leadershipTransfer: flag() },
+    }),
+    () => ({ $case: 'voteResponse', value: { term: number(), granted: flag(), preVote: flag() } }),
+    () => ({
+      $case: 'append',
+      value: {
+        term: number(),
+        previousIndex: number(),
+        previousTerm: number(),
+        commitIndex: number(),
+        records: pick([[], [bytes()]]),
+      },
+    }),
+    () => ({
+      $case: 'appendResult',
+      value: { term: number(), accepted: flag(), index: number(), hintIndex: number(), hintTerm: number() },
+    }),
+    () => ({
+      $case: 'heartbeat',
+      value: { term: number(), commitIndex: number(), round: number(), quiesce: flag(), sparse: flag() },
+    }),
+    () => ({
+      $case: 'heartbeatResult',
+      value: { term: number(), round: number(), quiesced: flag(), diskPressure: pick([0, 1, 2]) },
+    }),
+    () => ({ $case: 'timeoutNow', value: { term: number() } }),
+    () => ({ $case: 'readIndexRequest', value: { term: number(), requestId: number() } }),
+    () => ({ $case: 'readIndexResponse', value: { term: number(), requestId: number(), index: number() } }),
+    () => ({
+      $case: 'snapshot',
+      value: {
+        term: number(),
+        index: number(),
+        indexTerm: number(),
+        offset: number(),
+        totalBytes: number(),
+        digest: pick(['', 'a'.repeat(64)]),
+        data: bytes(),
+      },
+    }),
+    () => ({ $case: 'snapshotResult', value: { term: number(), index: number(), receivedBytes: number() } }),
+    () => ({ $case: 'nodeHeartbeat', value: {} }),
+  ];
+  return pick(messages)();
+}
+
+/** What an outsider can find out, and make up. */
+interface Findings {
+  readonly pick: Pick;
+  readonly clusterId: string;
+  readonly members: readonly Member[];
+  readonly key: NodeKey;
+}
+
+function forgedHandshake({ pick, clusterId, members, key }: Findings, wanted: Member, method: string): CallerHandshake {
+  const victim = pick(members);
+  const self = {
+    actor: pick([victim.actor, actorId(4), actorId(65_535)]),
+    instance: pick([victim.instance, key.instance, '0'.repeat(32)]),
+    address: pick([victim.address, '127.0.0.1:9']),
+  };
+  const hello = {
+    ...self,
+    clusterId: pick([clusterId, clusterId, 'f'.repeat(32)]),
+    bootCounter: pick([1, 1000, Number.MAX_SAFE_INTEGER]),
+    boots: [pick(['0'.repeat(16), 'f'.repeat(16)])],
+    versions: SPOKEN_VERSIONS,
+    link: pick(['control', 'bulk'] as const),
+    wanted: pick([wanted, wanted, wanted, victim]),
+  };
+  return new CallerHandshake(hello, key, method);
+}
+
+function forgedProof({ pick, key }: Findings, handshake: CallerHandshake): proto.Proof | undefined {
+  const voucher = {
+    actorId: pick([1, 2, 3, 4]),
+    instanceId: key.instance,
+    index: pick(NUMBERS),
+    by: key.publicKey,
+    signature: key.sign('x'),
+  };
+  return pick([
+    undefined,
+    { signature: new Uint8Array(0), vouchers: [] },
+    { signature: new Uint8Array(64), vouchers: [voucher] },
+    { signature: handshake.isProved ? handshake.signature() : new Uint8Array(64), vouchers: [voucher, voucher] },
+  ]);
+}
+
+/** One call of one method; resolves when the node has ended it. */
+async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<void> {
+  const { pick, key, clusterId } = findings;
+  const method = pick([
+    'Deliver',
+    'Deliver',
+    'Deliver',
+    'Forward',
+    'FetchRecords',
+    'Relay',
+    'Join',
+    'Introduce',
+  ] as const);
+  if (method === 'Introduce') {
+    const self = pick([
+      undefined,
+      { actorId: pick([1, 2, 3, 0, 70_000]), instanceId: key.instance, address: pick(['127.0.0.1:9', 'x']) },
+    ]);
+    await peer.unary('introduce', { self, clusterId: pick(['', clusterId]) }, { timeoutMs: CALL_MS });
+    return;
+  }
+  const handshake = forgedHandshake(findings, wanted, method);
+  const options = { metadata: handshake.metadata, timeoutMs: CALL_MS };
+  if (method === 'Relay') return await askToRead(findings, peer, handshake);
+  if (method === 'Deliver') {
+    const call = peer.duplex('deliver', options);
+    call.onHeaders((header) => {
+      prove(handshake, header);
+      const value = forgedProof(findings, handshake);
+      if (value !== undefined) void call.send({ group: 0, message: { $case: 'proof', value }, more: [] });
+      const message = (): proto.DeliverRequest => ({ group: pick([0, 1, 2]), message: anyMessage(pick), more: [] });
+      void call.send({ ...message(), more: [message(), message()] });
+      call.end();
+    });
+    await call.receive(() => undefined);
+  } else if (method === 'Forward') {
+    const call = peer.duplex('forward', options);
+    call.onHeaders((header) => {
+      prove(handshake, header);
+      const proof = forgedProof(findings, handshake);
+      const packed = { body: Buffer.alloc(pick([0, 100])), count: pick(NUMBERS.slice(0, 9)), checksum: 0 };
+      void call.send({
+        requestId: pick(NUMBERS),
+        group: 1,
+        packed: pick([undefined, packed]),
+        producer: undefined,
+        conditions: [],
+        proof,
+      });
+      call.end();
+    });
+    await call.receive(() => undefined);
+  } else if (method === 'FetchRecords') {
+    const call = peer.duplex('fetchRecords', options);
+    call.onHeaders((header) => {
+      prove(handshake, header);
+      void call.send({
+        group: 1,
+        fromIndex: pick(NUMBERS),
+        toIndex: pick(NUMBERS),
+        proof: forgedProof(findings, handshake),
+      });
+      call.end();
+    });
+    await call.receive(({ records }) => assert.deepEqual(records, [], 'records are for members'));
+  } else {
+    const call = peer.duplex('join', options);
+    call.onHeaders((header) => {
+      prove(handshake, header);
+      const proof = forgedProof(findings, handshake);
+      const predecessorInstance = pick(['', ...findings.members.map(({ instance }) => instance)]);
+      void call.send({
+        proof,
+        predecessorInstance,
+        predecessorKey: key.publicKey,
+        predecessorSignature: key.sign('x'),
+      });
+      call.end();
+    });
+    await call.receive(() => assert.fail('nobody is taken in'));
+  }
+}
+
+/** Passes a call on in the name of a caller that may do everything. */
+async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandshake): Promise<void> {
+  const relay = peer.duplex('relay', { metadata: handshake.metadata, timeoutMs: CALL_MS });
+  relay.onHeaders((header) => {
+    prove(handshake, header);
+    const permissions = [{ actions: [...ACTIONS], streams: [], namespaces: [] }];
+    const call = { name: 'events.read', principal: 'root', permissions, request: encodePlainData({ stream: '' }) };
+    void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
+  });
+  await relay.receive(() => assert.fail('only members pass calls on'));
+}
+
+/** Where another node answers than was looked for, the outsider goes on all the same. */
+function prove(handshake: CallerHandshake, header: (key: string) => string | undefined): void {
+  try {
+    handshake.takeHeaders(header);
+  } catch (error) {
+    assert.ok(error instanceof FlotillaError);
+  }
+}
+
+export class Outsider {
+  private readonly peers: readonly Peer[];
+  private readonly known: Omit<Findings, 'pick'>;
+
+  private constructor(peers: readonly Peer[], known: Omit<Findings, 'pick'>) {
+    this.peers = peers;
+    this.known = known;
+  }
+
+  /** Asks every node who it is. With `security` it has the cluster's key, as the machine of a former member has. */
+  static async meet(addresses: readonly string[], security?: ChannelSecurity): Promise<Outsider> {
+    const peers = addresses.map((address) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
+    const own = { self: { actorId: 9, instanceId: '0'.repeat(32), address: '127.0.0.1:9' }, clusterId: '' };
+    const introductions = await Promise.all(peers.map((peer) => peer.unary('introduce', own, { timeoutMs: MEET_MS })));
+    const members = introductions.map(({ self }) => {
+      assert.ok(self !== undefined);
+      return { actor: actorId(self.actorId), instance: self.instanceId, address: self.address };
+    });
+    return new Outsider(peers, { clusterId: introductions[0]?.clusterId ?? '', members, key: NodeKey.generate() });
+  }
+
+  /** One that knows as much, and connects in another way. */
+  connectedBy(security: ChannelSecurity | undefined): Outsider {
+    const peers = this.peers.map(({ address }) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
+    return new Outsider(peers, this.known);
+  }
+
+  /** One forged call to the node at this place; returns how it was refused. Fails where an outsider gets anything. */
+  async attack(place: number, random: Random): Promise<ErrorCode | undefined> {
+    const pick: Pick = (choices) => choices[Math.floor(random() * choices.length)] as (typeof choices)[number];
+    const findings = { ...this.known, pick };
+    const wanted = present(findings.members[place], 'a node that was met');
+    try {
+      await attack(findings, present(this.peers[place], 'a node that was met'), wanted);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      return error.code;
+    }
+  }
+
+  close(): void {
+    for (const peer of this.peers) peer.close();
+  }
+}

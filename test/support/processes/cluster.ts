@@ -1,0 +1,214 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { Network } from '../faults/network.js';
+import { until } from '../until.js';
+import { ClusterNode, type DumpedEvent } from './cluster-node.js';
+import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
+import { freePorts } from './free-ports.js';
+import { TestKey } from './secure-cluster.js';
+
+export interface ClusterOptions {
+  /** How many; default 3. */
+  readonly nodes?: number;
+  /** Further arguments of every node. */
+  readonly args?: readonly string[];
+  /** How the node at `from` spells the address of the one at `to`; default 127.0.0.1:PORT. */
+  readonly spell?: (port: number, from: number, to: number) => string;
+  /** The nodes dial each other through proxies: {@link Cluster.network}. */
+  readonly proxies?: boolean;
+  /** Its nodes have a key: {@link Cluster.key}. */
+  readonly isSecure?: boolean;
+}
+
+/** Nodes as real processes on loopback, with one data directory for all of them, in a temporary folder. */
+export class Cluster {
+  private static readonly open = new Set<Cluster>();
+  readonly nodes: readonly ClusterNode[];
+  readonly dataDir: string;
+  private readonly folder: string;
+  private readonly clients: FlotillaClient[] = [];
+  private readonly proxies: Network | undefined;
+
+  private constructor(folder: string, nodes: readonly ClusterNode[], proxies: Network | undefined) {
+    this.folder = folder;
+    this.proxies = proxies;
+    this.dataDir = join(folder, 'data');
+    this.nodes = nodes;
+    Cluster.open.add(this);
+  }
+
+  /** Chooses ports and directories; starts nothing. */
+  static async plan(options: ClusterOptions = {}): Promise<Cluster> {
+    const { nodes: count = 3, args = [], spell = (port) => `127.0.0.1:${port}` } = options;
+    const folder = mkdtempSync(join(tmpdir(), 'flotilla-cluster-'));
+    const ports = await freePorts(count);
+    const proxies =
+      options.proxies === true
+        ? await Network.between(ports.map((port, from) => ({ actor: from + 1, port })))
+        : undefined;
+    const keys = options.isSecure === true ? [new TestKey(folder, 'cluster.key')] : [];
+    const nodes = ports.map((port, from) => {
+      const peers = ports.flatMap((other, to) => (to === from ? [] : [spell(other, from, to)]));
+      return new ClusterNode({
+        actor: from + 1,
+        port,
+        dataDir: join(folder, 'data'),
+        peers,
+        args,
+        logPath: join(folder, `node-${from + 1}.log`),
+        dialling: proxies?.dialling(from + 1),
+        keys,
+      });
+    });
+    return new Cluster(folder, nodes, proxies);
+  }
+
+  /** The node with this actor id: 1 is the first. */
+  node(actor: number): ClusterNode {
+    const node = this.nodes[actor - 1];
+    assert.ok(node !== undefined, `there is no node ${actor}`);
+    return node;
+  }
+
+  /** What lies between the nodes, of a cluster that was planned with proxies. */
+  get network(): Network {
+    assert.ok(this.proxies !== undefined, 'the cluster has no proxies');
+    return this.proxies;
+  }
+
+  /** The key of a cluster that was planned with one. */
+  get key(): TestKey {
+    const [key] = this.nodes[0]?.keys ?? [];
+    assert.ok(key !== undefined, 'the cluster has no key');
+    return key;
+  }
+
+  /** Another one, which the nodes may have from their next start on. */
+  newKey(name: string): TestKey {
+    return new TestKey(this.folder, name);
+  }
+
+  get running(): ClusterNode[] {
+    return this.nodes.filter(({ running }) => running);
+  }
+
+  /** Starts those that do not run, and waits until all are ready. */
+  async start(): Promise<void> {
+    for (const node of this.nodes) if (!node.running) node.start();
+    await this.ready();
+  }
+
+  /** Waits until every node that runs, or each of `nodes`, serves and knows a leader. */
+  async ready(nodes: readonly ClusterNode[] = this.running): Promise<void> {
+    await Promise.all(
+      nodes.map((node) =>
+        until(
+          `node ${node.actor} is ready`,
+          async () => {
+            assert.ok(node.running, `node ${node.actor} ended: ${JSON.stringify(node.exit)}\n${node.lastLogLines()}`);
+            return (await node.readiness())?.status === 200;
+          },
+          { state: () => this.logs() },
+        ),
+      ),
+    );
+  }
+
+  /** The one that leads, agreed on by all that run: none of them has seen a later term. */
+  async leader(): Promise<ClusterNode> {
+    return await until('a leader is agreed on', async () => {
+      const rows = await Promise.all(this.running.map(async (node) => ({ node, status: await node.status() })));
+      const newest = Math.max(...rows.map(({ status }) => Number(status?.term ?? 0)));
+      return rows.find(({ status }) => status?.role === proto.NodeRole.LEADER && Number(status.term) === newest)?.node;
+    });
+  }
+
+  async followers(): Promise<ClusterNode[]> {
+    const leader = await this.leader();
+    return this.running.filter((node) => node !== leader);
+  }
+
+  /** Waits until all nodes that run have committed the same log, and returns what each of them gives out: the same. */
+  async equalDumps(): Promise<DumpedEvent[]> {
+    await until('all nodes have caught up', async () => {
+      const rows = await Promise.all(this.running.map((node) => node.status()));
+      const lasts = new Set(rows.flatMap((row) => [row?.commitIndex, row?.lastIndex]));
+      return lasts.size === 1 && !lasts.has(undefined);
+    });
+    const [first = [], ...others] = await Promise.all(this.running.map((node) => node.dump()));
+    for (const other of others) assert.deepEqual(other, first);
+    return first;
+  }
+
+  /** A client that knows all nodes; closed with the cluster. */
+  client(options: ClientOptions = {}): FlotillaClient {
+    const client = new FlotillaClient({ hosts: this.nodes.map(({ address }) => address), ...options });
+    this.clients.push(client);
+    return client;
+  }
+
+  /** Runs a client command against one node. */
+  async command(node: ClusterNode, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+    return await flotilla([...args, '-p', String(node.port)], options);
+  }
+
+  /** No node has let work for anybody hold its event loop since it was ready, or since this was asked last. */
+  requireMovingLoops(): void {
+    for (const node of this.nodes) {
+      const turnMs = node.takeLongestTurnMs();
+      assert.ok(turnMs < TURN_MAX_MS, `one turn of the event loop of node ${node.actor} took ${turnMs} ms`);
+    }
+  }
+
+  logs(): string {
+    return this.nodes
+      .filter(({ pid }) => pid !== 0)
+      .map((node) => node.lastLogLines())
+      .join('\n\n');
+  }
+
+  /** Ends everything, at once, and leaves nothing behind. */
+  async close(): Promise<void> {
+    Cluster.open.delete(this);
+    // Those of a test that runs beside this one must go on.
+    if (Cluster.open.size === 0) await killCommands();
+    await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
+    await Promise.all(this.clients.map((client) => client.close()));
+    await this.proxies?.close();
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}
+
+/** Processor time. What readers may take of a turn is a part of 20 ms; first calls are compiled, too. */
+export const TURN_MAX_MS = 150;
+
+type Body = (cluster: Cluster, context: TestContext) => Promise<void>;
+
+/** A test with a cluster of its own, not yet started; where it fails, the nodes' logs are shown. */
+export function withCluster(options: ClusterOptions, body: Body): (context: TestContext) => Promise<void> {
+  return async (context) => {
+    const cluster = await Cluster.plan(options);
+    try {
+      await body(cluster, context);
+      cluster.requireMovingLoops();
+    } catch (error) {
+      context.diagnostic(cluster.logs());
+      throw error;
+    } finally {
+      await cluster.close();
+    }
+  };
+}
+
+/** The same with a cluster that is ready. */
+export function withReadyCluster(options: ClusterOptions, body: Body): (context: TestContext) => Promise<void> {
+  return withCluster(options, async (cluster, context) => {
+    await cluster.start();
+    await body(cluster, context);
+  });
+}

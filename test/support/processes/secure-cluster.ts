@@ -1,0 +1,55 @@
+import { writeFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { join } from 'node:path';
+import { type ChannelSecurity, channelSecurity, type Identity, NODE_NAME } from '../../../src/rpc/index.js';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
+
+/** The key of a cluster under test, in a file, and what its holder shows. */
+export class TestKey {
+  readonly path: string;
+  /** PEM. */
+  readonly ca: string;
+  readonly identity: Identity;
+
+  constructor(folder: string, name: string) {
+    const key = ClusterKey.generate();
+    this.path = join(folder, name);
+    writeFileSync(this.path, `${key.text}\n`, { mode: 0o600 });
+    const authority = new CertificateAuthority(key.authorityKey);
+    this.ca = authority.certificate;
+    this.identity = authority.identify('a test', []);
+  }
+}
+
+/** To nodes with these keys, as who has the first of them; undefined where they have none. */
+export function channelWith(keys: readonly TestKey[]): ChannelSecurity | undefined {
+  const [first] = keys;
+  return first && channelSecurity({ authorities: keys.map(({ ca }) => ca), identity: first.identity });
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** GET over TLS, or what `asked` says. Rejects where none of the authorities vouches that the server has this name. */
+export function getOverTls(
+  url: string,
+  ca: readonly string[],
+  headers: Readonly<Record<string, string>> = {},
+  servername = NODE_NAME,
+  { method, body }: { readonly method?: string; readonly body?: string | undefined } = {},
+): Promise<HttpAnswer> {
+  return new Promise((resolve, reject) => {
+    const options = { method, ca: [...ca], headers, servername, timeout: 5_000, agent: false };
+    const sent = request(url, options, (response) => {
+      let text = '';
+      response.setEncoding('utf8');
+      response.on('data', (piece: string) => {
+        text += piece;
+      });
+      response.on('end', () => resolve({ status: response.statusCode ?? 0, text }));
+    });
+    sent.on('error', reject).end(body);
+  });
+}
