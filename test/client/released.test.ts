@@ -9,7 +9,6 @@ import { packBody } from '../../src/wire/index.js';
 import { collect } from '../support/collect.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
-import { surviveOutages } from '../support/faults/outages.js';
 import { held, untilReleased } from '../support/held.js';
 import { until } from '../support/until.js';
 
@@ -113,10 +112,6 @@ test('the signal of a program has no listener any more, however a read ends', as
   await assert.rejects(other.read({ signal }).next(), { code: 'UNREACHABLE' });
   await other.close();
   assert.equal(listeners(), 0);
-});
-
-test('outages of every kind leave no handle; test/client/outages.test.ts has five hundred of them', async () => {
-  await surviveOutages(10);
 });
 
 /** A thousand in longer runs: LEAK_ROUNDS=1000. */

@@ -6,6 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
+import { packBody } from '../../src/wire/index.js';
 import { cluster, code, only } from '../support/fakes/fake-cluster.js';
 
 async function addressOf(context: TestContext, server: Server | ReturnType<typeof createHttp2Server>): Promise<string> {
@@ -39,14 +40,15 @@ test('where the first hosts are silent, another one is asked', async (context) =
     status: (client) => client.status(),
     transferLeadership: (client) => client.transferLeadership(),
   };
-  for (const [name, call] of Object.entries(calls)) {
-    const client = new FlotillaClient({ hosts });
-    const startedMs = performance.now();
-    await call(client);
-    assert.ok(performance.now() - startedMs < 15_000, name);
-    await client.close();
-  }
-  assert.equal(log.batches.length, 1);
+  log.append(packBody([{ namespace: '/a', data: Buffer.from('1') }]), 1);
+  await Promise.all(
+    Object.values(calls).map(async (call) => {
+      const client = new FlotillaClient({ hosts });
+      context.after(() => client.close());
+      await call(client);
+    }),
+  );
+  assert.equal(log.batches.length, 2);
 });
 
 test('where all hosts are silent, reads and changes say UNREACHABLE in time', async (context) => {

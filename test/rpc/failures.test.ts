@@ -7,6 +7,7 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { MESSAGE_BYTES_MAX, RpcClient } from '../../src/rpc/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
+import { failLookups } from '../support/fakes/failing-dns.js';
 import { readRequest } from '../support/fakes/read-request.js';
 import { appendRequest, appendResponse, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
@@ -188,6 +189,7 @@ test('a host that never answers is UNREACHABLE at the deadline', async (context)
 });
 
 test('an unknown host is UNREACHABLE', async (context) => {
+  failLookups(context);
   const client = new RpcClient(proto.EventServiceDefinition, 'no-such-host.invalid:3000');
   context.after(() => client.close());
   await assert.rejects(client.unary('append', appendRequest('')), { code: 'UNREACHABLE' });

@@ -7,6 +7,7 @@ import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
+import { failLookups } from '../support/fakes/failing-dns.js';
 import { LinkProxy } from '../support/faults/link-proxy.js';
 import { held, untilReleased } from '../support/held.js';
 import { freePort } from '../support/processes/free-ports.js';
@@ -173,6 +174,7 @@ test('a host is dialled by its name; one without an address is told as unreachab
   const byName = new RpcClient(SERVICE, address.replace('127.0.0.1', 'localhost'));
   assert.deepEqual(await byName.unary('get', GET), { event: undefined });
   byName.close();
+  failLookups(context);
   const nowhere = new RpcClient(SERVICE, 'no-such-host.invalid:3000');
   await assert.rejects(nowhere.unary('get', GET), {
     code: 'UNREACHABLE',

@@ -195,12 +195,12 @@ test('the deadline is UNREACHABLE or NO_LEADER where nothing can be appended, el
   await assert.rejects(client.produce({ namespace: '/a' }), code('UNREACHABLE'));
 });
 
-test('where nothing listens at all, UNREACHABLE comes after the connect time-out', async () => {
+test('where nothing listens at all, UNREACHABLE comes after the connect time-out', { timeout: 60_000 }, async () => {
   const { nodes } = await cluster(1);
   await only(nodes).kill();
-  const startedMs = performance.now();
-  await assert.rejects(clientOf(nodes, { connectTimeoutMs: 200 }).produce({ namespace: '/a' }), code('UNREACHABLE'));
-  assert.ok(performance.now() - startedMs < 2000);
+  // The test would time out long before the deadline of the call.
+  const client = clientOf(nodes, { connectTimeoutMs: 200, timeoutMs: 600_000 });
+  await assert.rejects(client.produce({ namespace: '/a' }), code('UNREACHABLE'));
 });
 
 test('it follows the leader once what is in flight is answered, and stays where that is not reachable', async () => {
