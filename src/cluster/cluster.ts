@@ -34,6 +34,8 @@ export const CLUSTER_GROUP = groupId(0);
 /** What stands for a stream's name in the incarnation of group 0; no stream has it. */
 export const CLUSTER_GROUP_NAME = '';
 
+const ACTIVATION_WAIT_MS = 2000;
+
 export interface ClusterOptions {
   /** It has not begun. */
   readonly group: Group<ClusterCommand, ClusterMachine>;
@@ -65,6 +67,34 @@ export class Cluster {
   /** What has taken effect on this node: another object after each change. */
   get state(): ClusterState {
     return this.group.state.machine.state;
+  }
+
+  /** Whether this node knows that a cluster version is active. Once true, it stays true. */
+  isActive(version: number): boolean {
+    return this.state.activeVersion >= version;
+  }
+
+  /**
+   * Rejects with UPGRADE_NEEDED unless a cluster version is active. It waits briefly first, because a cluster that has
+   * just formed, or whose last member was just upgraded, takes a moment to activate the version.
+   */
+  async requireVersion(version: number, feature: string): Promise<void> {
+    if (this.isActive(version)) return;
+    await this.group.confirmReadIndex();
+    const late = new AbortController();
+    const timer = this.clock.after(ACTIVATION_WAIT_MS, () => late.abort());
+    try {
+      await this.until(() => this.isActive(version), late.signal);
+    } catch (error) {
+      if (!late.signal.aborted) throw error;
+      throw new FlotillaError(
+        'UPGRADE_NEEDED',
+        `${feature} requires cluster version ${version}, but version ${this.state.activeVersion} is active; upgrade ` +
+          'and start every member',
+      );
+    } finally {
+      timer.cancel();
+    }
   }
 
   /** The stream of this name, without regard to case, as far as this node knows. */
@@ -182,7 +212,11 @@ export class Cluster {
   }
 
   private async hasLeft(seat: Seat, signal: AbortSignal): Promise<void> {
-    while (this.state.members.some((member) => sameSeat(member, seat))) {
+    await this.until(() => !this.state.members.some((member) => sameSeat(member, seat)), signal);
+  }
+
+  private async until(condition: () => boolean, signal: AbortSignal): Promise<void> {
+    while (!condition()) {
       const next = logIndex(this.group.state.appliedIndex + 1);
       await this.group.waitCommitted(next, signal);
       await this.group.state.reached(next);

@@ -20,6 +20,8 @@ export interface ClusterState extends Accounts {
   readonly clusterId: string;
   /** The version whose kinds of records may be proposed: every member knows them. Never goes back. */
   readonly activeVersion: number;
+  /** Present if the cluster was founded by release a8c31cb and has been migrated. */
+  readonly isMigrated?: true;
   /** Ascending by actor. */
   readonly members: readonly ClusterMember[];
   /** For the members that were taken in last, ascending by index. */

@@ -83,7 +83,7 @@ test(
     assert.equal((await three.end()).code, 1);
     assert.match(
       three.lastLogLines(),
-      new RegExp(`speaks protocol ${NEWER}, and this node ${TODAY}: upgrade this node`),
+      new RegExp(`speaks protocol ${NEWER}, and this node 1-${TODAY}: upgrade this node`),
     );
     three.program = one.program;
     three.start();
