@@ -3,11 +3,12 @@ import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './access.js';
 import { checkOptions } from './arguments.js';
+import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
 import type { ClientContext } from './connection/attempts.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
 
-export interface ClientOptions extends AccessOptions {
+export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   /**
    * Any members of the cluster, as HOST[:PORT] or a comma list; the others are learned from them. Default:
    * `localhost:3000`.
@@ -39,6 +40,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     stream,
     incarnation: new IncarnationPin(),
     followLeader,
+    deprecated: deprecatedOptionsOf(options),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
   };

@@ -122,8 +122,10 @@ export class FlotillaClient implements AsyncDisposable {
    * Opens a producer that outlives its process. It goes on where the last holder of its name left off, and that holder
    * may append nothing from then on: `lastSequence` says how many batches of that name are in the stream. Close it
    * where many are opened; otherwise it ends with the client.
+   *
+   * Omitting the name is deprecated: {@link produce} and {@link append} already deduplicate retries.
    */
-  async openProducer(name: string, options: CallOptions = {}): Promise<Producer> {
+  async openProducer(name = '', options: CallOptions = {}): Promise<Producer> {
     checkText(name, 'name');
     const identity = await ProducerIdentity.open(this.context, name, signalOf(options));
     if (this.closing.signal.aborted) throw clientClosed();

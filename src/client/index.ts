@@ -23,6 +23,7 @@ export { Aggregate, type AggregateScope, type Evolve } from './aggregate.js';
 export { Channel, type ChannelInfo } from './channel.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';
+export type { IdempotentProducer, Retry } from './compat/index.js';
 export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
 export { ConsumerGroup, type RunOptions } from './groups/consumer-group.js';

@@ -4,6 +4,7 @@ import { proto } from '../wire/index.js';
 import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
+import { LegacyClients } from './compat/legacy-clients.js';
 import { eventHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
@@ -15,11 +16,12 @@ export { askNodeOver } from './cluster-handlers.js';
 /** Opens the door for gRPC clients. */
 export function addClientServices(server: RpcServer, service: Service): void {
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
-  server.add(proto.EventServiceDefinition, eventHandlers(events));
+  const legacy = new LegacyClients(() => false);
+  server.add(...legacy.events(eventHandlers(events)));
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
-  server.add(proto.StreamServiceDefinition, streamHandlers(streams));
+  server.add(...legacy.streams(streamHandlers(streams)));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));
   server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster));

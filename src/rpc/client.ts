@@ -8,6 +8,7 @@ import {
 import { FlotillaError, LIMITS, present } from '../base/index.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
 import { ClientDuplex, ClientReadable, cancelWith, offTheStack, ReadAhead } from './client-call.js';
+import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelBounds, clientOptions } from './connections.js';
 import { Dialling } from './dialling.js';
@@ -183,7 +184,12 @@ export class RpcClient<Service extends RpcService> {
   }
 
   private metadata({ metadata }: CallOptions): Metadata {
-    return metadataOf({ ...this.security.headers, ...this.cluster.headers, ...metadata });
+    return metadataOf({
+      [CLIENT_VERSION_HEADER]: CLIENT_VERSION,
+      ...this.security.headers,
+      ...this.cluster.headers,
+      ...metadata,
+    });
   }
 
   /** What a call takes whose responses are a stream. */

@@ -27,6 +27,8 @@ export interface CallContext {
   readonly caller: Caller;
   /** IP:PORT of the caller. */
   readonly peer: string;
+  /** The initial HTTP/2 flow-control window that the caller announced. */
+  readonly windowBytes?: number | undefined;
   /** Everything that comes on this call was sent after this time, of `performance.now()`. */
   readonly sentAfterMs: number;
   /** Sends the headers before the first message, which they come with otherwise: the caller sees that it was let in. */
@@ -110,6 +112,10 @@ class Call implements CallContext {
 
   get peer(): string {
     return this.surface.getPeer();
+  }
+
+  get windowBytes(): number | undefined {
+    return this.inbound.streamOf(this.surface.metadata)?.session?.remoteSettings.initialWindowSize;
   }
 
   get sentAfterMs(): number {

@@ -82,7 +82,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [[{ id: '1.1' }, [{ namespace: '/a' }, null]], 'events[1]: '],
   ],
   openProducer: [
-    [[], 'name: '],
+    [[null], 'name: '],
     [[5], 'name: '],
     [['no such/name'], 'name: '],
   ],

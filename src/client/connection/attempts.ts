@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
+import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import { AnswerTimeout } from './answer-timeout.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
@@ -14,6 +15,7 @@ export interface ClientContext {
   readonly stream: string;
   readonly incarnation: IncarnationPin;
   readonly followLeader: boolean;
+  readonly deprecated?: DeprecatedClientOptions;
   /** A call fails after this time without getting any further … */
   readonly timeoutMs: number;
   /** … and after this one where no node has answered at all. */

@@ -1,8 +1,10 @@
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
+import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { AnswerWatch } from './answer-watch.js';
+import { STOPPED, stoppedUnsent, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { LeaderNews } from './leader-news.js';
 import { LinkKeeper } from './link-keeper.js';
@@ -120,7 +122,7 @@ export class BatchSender implements ProduceLinkEvents {
     const isOutOfTurn = OUT_OF_TURN.has(error.code) && this.numbering.hasEarlier(batch);
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
       this.lastError = error;
-      if (error.uncertain) batch.maybeProposed = true;
+      if (error.uncertain) this.markUncertain(batch, error);
       this.keeper.leave(link, error);
     } else if (batch.number !== undefined && this.refused(batch, error)) {
       this.keeper.leave(link, error);
@@ -241,7 +243,14 @@ export class BatchSender implements ProduceLinkEvents {
   /** They had no answer, and are sent again. */
   private lostAnswers(lost: readonly Batch[], error: FlotillaError): void {
     if (error.retryable || error.code === 'FOREIGN_NODE') return;
-    for (const batch of lost) batch.maybeProposed ||= batch.number !== undefined;
+    for (const batch of lost) if (batch.number !== undefined) this.markUncertain(batch, error);
+  }
+
+  private markUncertain(batch: Batch, error: FlotillaError): void {
+    batch.maybeProposed = true;
+    if (this.numbering.isNamed || !applyOnUnknown(this.context.deprecated ?? {}, this.pending, batch, error)) return;
+    this.hasGivenUp = true;
+    this.schedule();
   }
 
   /**
@@ -376,11 +385,8 @@ export class BatchSender implements ProduceLinkEvents {
     });
   }
 
-  private unknown({ number }: Batch, why: string, cause: unknown): FlotillaError {
-    const what = this.numbering.isNamed
-      ? `no node has said for certain whether batch ${number?.sequence} is there; append the same events again`
-      : 'the events may have been appended, or may still be';
-    return new FlotillaError('OUTCOME_UNKNOWN', `${what}: ${why}`, { cause });
+  private unknown(batch: Batch, why: string, cause: unknown): FlotillaError {
+    return unknownOutcome(batch, this.numbering.isNamed, why, cause);
   }
 
   private emptied(): void {
@@ -388,10 +394,4 @@ export class BatchSender implements ProduceLinkEvents {
     this.deadlineTimer = undefined;
     this.closing?.resolve();
   }
-}
-
-const STOPPED = 'the call was stopped by its signal';
-
-function stoppedUnsent(): FlotillaError {
-  return new FlotillaError('CANCELLED', `not appended: ${STOPPED}`);
 }

@@ -122,7 +122,8 @@ export class Batch {
     for (const call of this.calls) {
       const firstOfCall = { counter: counter(next), actor: first.actor };
       const deadLetters = positionsWithin(receipt.deadLetters, next - first.counter, call.events.length);
-      if (call.settle(new Receipt(firstOfCall, call.events.length, { ...receipt, deadLetters }))) onSettled(call);
+      const own = new Receipt(firstOfCall, call.events.length, { ...receipt, deadLetters }, this.maybeProposed);
+      if (call.settle(own)) onSettled(call);
       next += call.events.length;
     }
   }

@@ -50,7 +50,7 @@ export class OrderedNumbering implements Numbering {
   private readonly unsettled = new Map<number, PackedBody>();
 
   constructor(identity: ProducerIdentity, pending: PendingBatches) {
-    this.isNamed = identity.name !== '';
+    this.isNamed = identity.isOpened;
     this.identity = identity;
     this.pending = pending;
     this.lastSettled = identity.lastSequence;

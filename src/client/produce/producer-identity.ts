@@ -14,6 +14,8 @@ export interface BatchNumber {
 export class ProducerIdentity {
   /** Empty: it has none. */
   readonly name: string;
+  /** It came from `openProducer`: each call is one batch, and the numbering never restarts. */
+  isOpened = false;
   /** The sequence of the last batch that was given a number. */
   lastSequence: number;
   /** The stream's, once it is known. */
@@ -39,7 +41,7 @@ export class ProducerIdentity {
 
   /** Goes on where the last holder of the name left off; that one is refused from then on. */
   static async open(context: ClientContext, name: string, signal: AbortSignal | undefined): Promise<ProducerIdentity> {
-    checkProducerName(name, 'name');
+    if (name !== '') checkProducerName(name, 'name');
     const request = { stream: context.stream, name };
     const opened = await askInTurn(context, proto.EventServiceDefinition, 'openProducer', request, {
       signal,
@@ -49,7 +51,9 @@ export class ProducerIdentity {
       goesOn: ({ uncertain, code }, waitedMs) =>
         uncertain || (code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs),
     });
-    return new ProducerIdentity(name, opened);
+    const identity = new ProducerIdentity(name, opened);
+    identity.isOpened = true;
+    return identity;
   }
 
   /** What the batch of this number is sent with, now. */

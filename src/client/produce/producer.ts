@@ -1,6 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { checkOptions, checkText } from '../arguments.js';
+import { checkMaxEventBytes } from '../compat/deprecated-options.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type CallOptions, signalOf, unlessStopped } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
@@ -33,7 +34,7 @@ export class Producer implements AsyncDisposable {
     this.name = identity.name;
     this.context = context;
     this.onClosed = onClosed;
-    const callsPerBatch = identity.name === '' ? LIMITS.eventsPerBatch : 1;
+    const callsPerBatch = identity.isOpened ? 1 : LIMITS.eventsPerBatch;
     this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedNumbering(identity, pending));
   }
 
@@ -113,9 +114,10 @@ export class Producer implements AsyncDisposable {
   private submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     try {
       const events = makeEvents();
+      checkMaxEventBytes(events, this.context.deprecated?.maxEventBytes);
       const conditions = options === undefined ? [] : conditionsOf(options);
       const signal = options === undefined ? undefined : signalOf(options);
-      const sender = conditions.length === 0 || this.name !== '' ? this.sender : this.conditionalSender();
+      const sender = conditions.length === 0 || this.sender.numbering.isNamed ? this.sender : this.conditionalSender();
       return sender.submit(events, checkCallSize(events), conditions, signal);
     } catch (error) {
       return Promise.reject(error);

@@ -1,6 +1,13 @@
 import { counter } from '../../base/index.js';
 import { type EventId, formatEventId } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
+
+/** The log entry that holds the events of a receipt. */
+interface ReceiptEntry {
+  readonly term: number;
+  readonly logIndex: number;
+  readonly incarnation: string;
+  readonly deadLetters?: readonly number[];
+}
 
 /**
  * What a producer holds once its events are fsynced on a majority: they are in the stream, whole and next to each
@@ -19,20 +26,22 @@ export class Receipt {
    * below `/$dead`, with the reason in their metadata.
    */
   readonly deadLetters: readonly number[];
+  /**
+   * Whether the events were resent after an attempt with an unknown outcome.
+   *
+   * @deprecated Retries are deduplicated, so the events are stored once either way.
+   */
+  readonly retriedAfterUnknown: boolean;
   private readonly first: EventId;
 
-  /** @internal */
-  constructor(
-    first: EventId,
-    count: number,
-    entry: Pick<proto.Receipt, 'term' | 'logIndex' | 'incarnation' | 'deadLetters'>,
-  ) {
+  constructor(first: EventId, count: number, entry: ReceiptEntry, retriedAfterUnknown = false) {
     this.first = first;
     this.count = count;
     this.term = entry.term;
     this.logIndex = entry.logIndex;
     this.incarnation = entry.incarnation;
-    this.deadLetters = entry.deadLetters;
+    this.deadLetters = entry.deadLetters ?? [];
+    this.retriedAfterUnknown = retriedAfterUnknown;
   }
 
   /** Id of the first event, 25 digits: the only one where one was produced. */

@@ -5,6 +5,7 @@ import type { Metrics } from '../../telemetry/index.js';
 import { eventIn, openingStoredBatch, type proto } from '../../wire/index.js';
 import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import { countEvents } from '../auth/rate-limits.js';
+import { unnamedProducer } from '../compat/unnamed-producer.js';
 import {
   arrivedBatch,
   type Intake,
@@ -136,7 +137,7 @@ export class EventUseCases {
   async openProducer(caller: Caller, request: ProducerName): Promise<OpenedAs> {
     authorize(caller, 'append', request.stream);
     this.options.intake.requireOpen();
-    checkProducerName(request.name, 'name');
+    if (request.name !== '') checkProducerName(request.name, 'name');
     // It is a record of the log, as an event is.
     caller.meter?.events(1);
     return await this.openAtLeader(caller, request);
@@ -214,6 +215,7 @@ async function counting<Answer>({ refusals }: Metrics, run: () => Promise<Answer
 }
 
 async function openProducer(stream: Stream, { name }: ProducerName): Promise<OpenedAs> {
+  if (name === '') return { ...unnamedProducer(), incarnation: stream.group.incarnation };
   checkProducerName(name, 'name');
   return { ...(await stream.openProducer(name)), incarnation: stream.group.incarnation };
 }

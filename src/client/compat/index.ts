@@ -1,0 +1,6 @@
+import type { Producer } from '../produce/producer.js';
+
+export type { Retry } from './deprecated-options.js';
+
+/** @deprecated Use {@link Producer}. */
+export type IdempotentProducer = Producer;

@@ -1,0 +1,21 @@
+import type { FlotillaError } from '../../base/index.js';
+import { unknownOutcome } from '../produce/append-errors.js';
+import type { Batch } from '../produce/batch.js';
+import type { PendingBatches } from '../produce/pending-batches.js';
+import type { DeprecatedClientOptions } from './deprecated-options.js';
+
+/** Applies `onUnknown` and `onRetry` to a batch whose last attempt had no outcome. Returns true if its calls failed. */
+export function applyOnUnknown(
+  { onUnknown, onRetry }: DeprecatedClientOptions,
+  pending: PendingBatches,
+  batch: Batch,
+  cause: FlotillaError,
+): boolean {
+  if (onUnknown === 'fail') {
+    batch.reject(unknownOutcome(batch, false, cause.message, cause), pending.settled);
+    return true;
+  }
+  // Deferred, so that a callback that throws or produces cannot interrupt the sender.
+  if (onRetry !== undefined && batch.isWaitedFor) queueMicrotask(() => onRetry({ events: batch.packed.count, cause }));
+  return false;
+}

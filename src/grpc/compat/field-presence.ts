@@ -1,0 +1,50 @@
+/**
+ * Release a8c31cb declared some fields `optional` and gave an explicit 0 a meaning. The .proto files now avoid that
+ * keyword, which older versions of protoc reject, so the generated decoders cannot tell 0 from an absent field.
+ */
+import type { RpcService } from '../../rpc/index.js';
+
+type RequestType = RpcService['methods'][string]['requestType'];
+type Reader = Parameters<RequestType['decode']>[0];
+
+const presentFields = new WeakMap<object, ReadonlySet<number>>();
+
+/**
+ * Returns `service` with a decoder for `method` that records which fields were sent. With `nestedField`, it records the
+ * fields of that nested message instead.
+ */
+export function trackingPresence<Service extends RpcService>(
+  service: Service,
+  method: keyof Service['methods'] & string,
+  nestedField?: number,
+): Service {
+  const definition = service.methods[method];
+  const decode = (reader: Reader): unknown => {
+    const start = reader.pos;
+    const request = definition.requestType.decode(reader) as object;
+    const end = reader.pos;
+    reader.pos = start;
+    presentFields.set(request, new Set(fieldNumbers(reader, end, nestedField)));
+    return request;
+  };
+  const requestType = { ...definition.requestType, decode };
+  return { ...service, methods: { ...service.methods, [method]: { ...definition, requestType } } };
+}
+
+/** Whether a request decoded by {@link trackingPresence} contained this field. */
+export function wasSent(request: object, field: number): boolean {
+  return presentFields.get(request)?.has(field) === true;
+}
+
+function* fieldNumbers(reader: Reader, end: number, nestedField?: number): Generator<number> {
+  while (reader.pos < end) {
+    const [field, wireType] = reader.tag();
+    if (field === nestedField) {
+      const length = reader.uint32();
+      yield* fieldNumbers(reader, reader.pos + length);
+    } else {
+      reader.skip(wireType, field);
+      if (nestedField === undefined) yield field;
+    }
+  }
+}
