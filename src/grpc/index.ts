@@ -14,9 +14,9 @@ export { BatchThread } from './batch-thread.js';
 export { askNodeOver } from './cluster-handlers.js';
 
 /** Opens the door for gRPC clients. */
-export function addClientServices(server: RpcServer, service: Service): void {
+export function addClientServices(server: RpcServer, service: Service, foundedByA8c31cb: () => boolean): void {
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
-  const legacy = new LegacyClients(() => false);
+  const legacy = new LegacyClients(foundedByA8c31cb);
   server.add(...legacy.events(eventHandlers(events)));
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));

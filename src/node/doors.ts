@@ -114,7 +114,7 @@ export class Doors {
       origins: config.corsOrigins,
       logger: logging.logger('http'),
     });
-    addClientServices(this.server, this.service);
+    addClientServices(this.server, this.service, () => node.view().cluster?.state.isMigrated === true);
     addPeerService(this.server, node, this.service);
   }
 

@@ -55,6 +55,6 @@ export function checkMaxEventBytes(events: readonly NewEvent[], maxEventBytes: n
   const field = events.length === 1 ? 'event' : `events[${position}]`;
   throw new FlotillaError(
     'MESSAGE_TOO_LARGE',
-    `${field}.data: ${events[position].data.byteLength} bytes exceed the client's maxEventBytes of ${maxEventBytes}`,
+    `${field}.data: ${events[position]?.data.byteLength} bytes exceed the client's maxEventBytes of ${maxEventBytes}`,
   );
 }

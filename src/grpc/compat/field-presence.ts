@@ -2,6 +2,7 @@
  * Release a8c31cb declared some fields `optional` and gave an explicit 0 a meaning. The .proto files now avoid that
  * keyword, which older versions of protoc reject, so the generated decoders cannot tell 0 from an absent field.
  */
+import { present } from '../../base/index.js';
 import type { RpcService } from '../../rpc/index.js';
 
 type RequestType = RpcService['methods'][string]['requestType'];
@@ -18,7 +19,7 @@ export function trackingPresence<Service extends RpcService>(
   method: keyof Service['methods'] & string,
   nestedField?: number,
 ): Service {
-  const definition = service.methods[method];
+  const definition = present(service.methods[method], method);
   const decode = (reader: Reader): unknown => {
     const start = reader.pos;
     const request = definition.requestType.decode(reader) as object;
