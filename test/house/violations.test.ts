@@ -71,7 +71,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   ],
   'src/storage/knows-machine.ts': ["export { applied } from '../machine/index.js';\n", 'storage-knows-no-machine'],
   'src/node/loads-tools.ts': ["export { inspect } from '../offline/index.js';\n", 'only-tools-load-offline'],
-  'cli/serve-with-tools.ts': ["export { inspect } from './inspect.js';\n", 'only-tools-load-offline'],
+  'cli/server/serve-with-tools.ts': ["export { inspect } from '../inspect.js';\n", 'only-tools-load-offline'],
   'src/rpc/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-wire-names-msgpackr'],
   'src/node/tests-itself.ts': ["export { check } from 'fast-check';\n", 'no-development-dependency-in-production'],
   'src/rpc/by-luck.ts': ["export { Root } from 'protobufjs';\n", 'no-undeclared-package'],

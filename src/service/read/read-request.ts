@@ -38,6 +38,8 @@ export interface ReadRequest {
   readonly limit?: number;
   /** Begin with the last so many of the selected events. */
   readonly last?: number;
+  /** Select only the newest event of each namespace. Bounds, types and `where` then filter those events. */
+  readonly latest?: boolean;
   /** Go on with new events after the end of the stream … */
   readonly tail?: boolean;
   /** … and only with these. */
