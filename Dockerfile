@@ -19,7 +19,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
 FROM node:24-bookworm-slim
-# An allocator that gives back what was freed: see docs/operating.md, "Memory".
+# An allocator that gives back what was freed: see docs/operations/deployment.md, "Memory".
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libjemalloc2 \
     && rm -rf /var/lib/apt/lists/* \

@@ -26,6 +26,12 @@ const CHECKS = [
     remedy: 'npm run generate',
   },
   {
+    name: 'CLI and configuration reference are current',
+    command: [process.execPath, '--import', 'tsx', 'scripts/reference-docs.ts', '--check'],
+    remedy: 'npm run docs',
+  },
+  { name: 'documentation links', command: [process.execPath, 'scripts/check-links.mjs'] },
+  {
     name: 'house rules',
     command: [
       process.execPath,

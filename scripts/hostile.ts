@@ -36,7 +36,7 @@ const PERIOD_MS = 200;
 /** The log has so much before the attacks begin: readers have something to read, and the nodes' caches are full. */
 const LOG_BYTES = 100 * MB;
 
-/** As the container image has it (docs/operating.md, "Memory"), else what comes closest to it without that library. */
+/** Uses jemalloc if installed, and otherwise tunes glibc; see docs/operations/deployment.md#memory. */
 const JEMALLOC = `/usr/lib/${arch() === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libjemalloc.so.2`;
 const HAS_JEMALLOC = existsSync(JEMALLOC);
 const ALLOCATOR = HAS_JEMALLOC

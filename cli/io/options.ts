@@ -27,7 +27,7 @@ export const COMMON_OPTIONS: readonly Option[] = [
 
 const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
 
-const ENVIRONMENT_HELP = `
+export const ENVIRONMENT_HELP = `
 Each option is also an environment variable, ${ENVIRONMENT_PREFIX}<OPTION> (--start-after:
 ${ENVIRONMENT_PREFIX}START_AFTER; -d is a comma list there). A flag beats the environment; an
 empty variable counts as none.`;

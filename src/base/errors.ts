@@ -10,7 +10,7 @@ const UNKNOWN = { http: 504, exit: 4, retryable: false, uncertain: true } as con
 const FAILED_PRECONDITION = { ...REFUSED, grpc: 'FAILED_PRECONDITION', http: 409 } as const;
 
 /**
- * Every failure that leaves a node or the client has one of these codes. The codes are a contract (docs/errors.md lists
+ * Every error from a node or the client has one of these codes. They are a contract (docs/reference/errors.md lists
  * them; a test holds it to this table).
  */
 export const ERRORS = {

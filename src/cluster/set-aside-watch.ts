@@ -18,7 +18,7 @@ export interface SetAsideWatchOptions extends ReconcilingLoopOptions {
   readonly hasMajority: (stream: CatalogueEntry) => Promise<boolean>;
 }
 
-const GUIDE = 'see "Damaged data" in docs/operating.md';
+const GUIDE = 'see "Quarantined data" in docs/operations/recovery.md';
 
 /**
  * Tells the operator which streams may depend on the data that this node has set aside, until that is removed. A stream

@@ -26,7 +26,7 @@ import { doubt, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
  * it an election time-out after the question. Nothing here bears on
  * safety: votes, commits and reads are decided as in a group that is awake.
  *
- * docs/internals/groups.md goes through the cases.
+ * docs/internals/multi-raft.md goes through the cases.
  */
 
 const AWAKE = { name: 'awake' } as const;

@@ -76,7 +76,7 @@ interface InboundOptions {
 }
 
 /**
- * Everything that comes in at a server's port goes through here, within a budget of bytes: see docs/operating.md,
+ * All inbound traffic goes through here, within a byte budget: see docs/reference/limits.md,
  * "Limits".
  */
 export class Inbound {

@@ -119,7 +119,7 @@ export interface LargeRequests {
   refused(path: string, bytes: Uint8Array, error: FlotillaError): unknown;
 }
 
-/** Makes requests of one method from their bytes, in bounded time and memory; see docs/operating.md, "Limits". */
+/** Makes requests of one method from their bytes, in bounded time and memory; see docs/reference/limits.md. */
 export class RequestDecoder {
   private readonly path: string;
   private readonly method: RpcMethod;

@@ -108,7 +108,7 @@ function instrumentsOf(registry: Registry) {
   };
 }
 
-/** The metrics of one node, in a registry of their own. docs/metrics.md lists them; a test holds it to this. */
+/** The metrics of one node, in a dedicated registry. A test compares them with docs/reference/metrics.md. */
 export function createMetrics() {
   const registry = new Registry();
   const instruments = instrumentsOf(registry);

@@ -26,7 +26,7 @@ const GRPC_STATUSES = new Set([
   ],
 ]);
 
-test('docs/errors.md says what the error table says (npm run fix writes it)', () => {
+test('docs/reference/errors.md says what the error table says (npm run fix writes it)', () => {
   assert.equal(readFileSync(ERROR_DOCS, 'utf8'), errorDocs());
 });
 

@@ -9,7 +9,7 @@ const LINES_MAX = 400;
 const COLUMNS_MAX = 120;
 const VAGUE_NAMES = /^(utils?|helpers?|commons?|managers?|misc|stuff)$|[-.](utils?|helpers?|manager)$/;
 const CODE = new Set(['.ts', '.mjs', '.cjs', '.js']);
-const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage']);
+const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage', 'api-docs']);
 const GENERATED = 'src/wire/gen/';
 
 /** Every file that is ours to keep in order, relative to `root`. */

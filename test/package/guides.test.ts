@@ -9,13 +9,13 @@ import { packedPackage, ROOT } from './packed-package.js';
 const { folder, installed } = await packedPackage();
 symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
 
-for (const guide of ['event-sourcing', 'jobs', 'unique'])
+for (const guide of ['getting-started', 'guides/event-sourcing', 'guides/jobs', 'guides/unique'])
   test(
-    `the programs and commands of docs/guides/${guide}.md print what it says`,
+    `the programs and commands of docs/${guide}.md print what it says`,
     withReadyCluster({ nodes: 1 }, async (cluster) => {
       const cwd = join(folder, guide);
-      mkdirSync(cwd);
+      mkdirSync(cwd, { recursive: true });
       const command = join(installed, 'cli/flotilla.cjs');
-      await followPage(`guides/${guide}.md`, cluster.node(1), { folder: cwd, command });
+      await followPage(`${guide}.md`, cluster.node(1), { folder: cwd, command });
     }),
   );

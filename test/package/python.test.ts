@@ -16,7 +16,7 @@ async function prepare(cluster: Cluster, context: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-python-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   symlinkSync(join(ROOT, 'proto'), join(folder, 'proto'));
-  const blocks = blocksOf('other-languages.md', cluster.node(1));
+  const blocks = blocksOf('guides/other-languages.md', cluster.node(1));
   const enter = async (line = ''): Promise<string> =>
     (await run('/bin/sh', ['-c', line.replace('python3', PYTHON)], { cwd: folder })).stdout;
   await enter(blocks[0]?.text.split('\n').find((line) => line.includes('protoc')));
@@ -25,7 +25,7 @@ async function prepare(cluster: Cluster, context: TestContext) {
 }
 
 test(
-  'the program of docs/other-languages.md appends, reads and is a member of a group',
+  'the program of docs/guides/other-languages.md appends, reads and is a member of a group',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const { blocks, enter } = await prepare(cluster, context);
     const [command, ...lines] = blocks[2]?.text.split('\n') ?? [];

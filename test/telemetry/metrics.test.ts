@@ -61,9 +61,9 @@ function giveSeries(metrics: Metrics): void {
   for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });
 }
 
-/** The rows of docs/metrics.md: name, kind, labels, meaning. */
+/** The rows of docs/reference/metrics.md: name, kind, labels, meaning. */
 function documented(): string[][] {
-  const page = readFileSync(new URL('../../docs/metrics.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8');
   return page
     .split('\n')
     .filter((line) => line.startsWith('| `flotilla_'))
@@ -90,7 +90,7 @@ describe('metrics', () => {
       }
     }));
 
-  it('each is in docs/metrics.md with its kind, labels and help text, and nothing else is', () =>
+  it('each is in docs/reference/metrics.md with its kind, labels and help text, and nothing else is', () =>
     withMetrics(async (metrics) => {
       giveSeries(metrics);
       const ours = familiesOf(await text(metrics)).filter(({ name }) => name.startsWith('flotilla_'));

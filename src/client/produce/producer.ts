@@ -16,7 +16,7 @@ import type { Receipt } from './receipt.js';
 /**
  * Appends events that are in the stream once, however often they had to be sent: over lost connections and changes of
  * the leader, and restarts of all nodes. The stream remembers a producer and its last batches for a week after the last
- * of them (docs/producing.md).
+ * of them (docs/guides/producing.md).
  *
  * Many calls may wait at once. They are sent in their order, several batches at a time.
  */

@@ -32,7 +32,7 @@ export const NOTHING = object({});
 
 // Failures
 
-const FAILURE = { status: COUNT, code: text('one of docs/errors.md'), detail: TEXT };
+const FAILURE = { status: COUNT, code: text('one of docs/reference/errors.md'), detail: TEXT };
 const HINTS = { leader: text('HOST:PORT of its gRPC port'), retryAfterMs: count('when a rate limit allows more') };
 
 export const PROBLEM: Schema = { ...object({ type: TEXT, title: TEXT, ...FAILURE }, HINTS), description: 'RFC 9457' };

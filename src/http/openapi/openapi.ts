@@ -6,7 +6,7 @@ import type { Schema } from './schema.js';
 const ABOUT =
   'Append events to streams, read and follow them, and look after a cluster. Any node takes any call. Where the ' +
   'cluster has a key, each call needs an API key or a token. Websockets (/v1/streams/{stream}/socket) and ' +
-  'CloudEvents in binary mode are described in docs/http.md. [The protocol over gRPC](protocol) has its own page.';
+  'CloudEvents in binary mode are described in docs/guides/http.md. See also the [gRPC reference](protocol).';
 
 /** Of names in a path. */
 const EXAMPLES: Readonly<Record<string, string>> = { stream: 'default', id: '1.1' };

@@ -16,7 +16,7 @@ const COUNT = { type: 'integer', minimum: 1 } as const;
 
 export const FILTER = {
   type: 'object',
-  description: 'docs/reading.md',
+  description: 'docs/reference/filters.md',
   properties: { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: { type: 'boolean' } },
 } as const satisfies Schema;
 

@@ -3,7 +3,7 @@ import { ERRORS, type ErrorCode, FlotillaError } from '../../base/index.js';
 /** What a caller is told of a failure, as RFC 9457 names it. */
 export interface Problem extends Readonly<Record<string, unknown>> {
   readonly status: number;
-  /** One of docs/errors.md. */
+  /** One of docs/reference/errors.md. */
   readonly code: ErrorCode;
   readonly detail: string;
   /** HOST:PORT of its gRPC port. */

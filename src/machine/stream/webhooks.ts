@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 
-/** How a webhook writes an event: in the JSON form of docs/http.md, or as a CloudEvent. */
+/** How a webhook writes an event: in the JSON form of docs/guides/http.md, or as a CloudEvent. */
 export const WEBHOOK_FORMATS = ['json', 'cloudevents'] as const;
 export type WebhookFormat = (typeof WEBHOOK_FORMATS)[number];
 

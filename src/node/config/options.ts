@@ -16,7 +16,7 @@ export interface ServerOption {
 
 /**
  * Every option of `flotilla serve`, by its long name. The command line, the
- * environment, the configuration file, the help text and docs/operating.md
+ * environment, the configuration file, the help text and docs/reference/configuration.md
  * all follow this table.
  */
 export const SERVER_OPTIONS = {

@@ -37,7 +37,7 @@ export type HostedGroup = Pick<
 /**
  * All Raft groups of a node, over its one pair of links to each other node and
  * on one timer. What comes in goes to its group; what concerns a node goes to
- * all. See docs/internals/groups.md.
+ * all. See docs/internals/multi-raft.md.
  */
 export class GroupHost implements GroupsEvents {
   private readonly options: GroupHostOptions;

@@ -126,7 +126,7 @@ export function aloneWithDamage(error: FlotillaError, nodePath: string): Flotill
     error.code,
     `${error.message}. Nobody else has this data: nothing was changed. "flotilla verify" names each damage in ` +
       `${nodePath}; ` +
-      'restore it from a backup with "flotilla restore", or put back the damaged files; see docs/operating.md',
+      'restore a backup with "flotilla restore", or put back the damaged files; see docs/operations/recovery.md',
     { cause: error },
   );
 }

@@ -260,7 +260,7 @@ function beyondRepair(damage: SegmentDamage): FlotillaError {
     `${damage.message}. It lies among the records ${before.index + 1} to ${tail.index} of ${directory}, ${events}, ` +
       'and no other node could give it; what stands before and after it is served. ' +
       'With the node stopped, "flotilla verify" names each damage; a backup is put back with "flotilla restore": ' +
-      'see docs/operating.md',
+      'see docs/operations/recovery.md',
     { cause: damage },
   );
 }

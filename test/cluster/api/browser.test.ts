@@ -27,7 +27,7 @@ function pageFor(node: ClusterNode): string {
     const source = new EventSource('http://127.0.0.1:${node.port + 1000}/v1/streams/default/events');
     source.onmessage = ({ data }) => heard.source.push(JSON.parse(data).id);
     source.onerror = () => source.readyState === EventSource.CLOSED && console.warn('the EventSource has given up');
-    ${blocksOf('http.md', node).find(({ language }) => language === 'js')?.text}
+    ${blocksOf('guides/websockets.md', node).find(({ language }) => language === 'js')?.text}
     follow(({ id }) => heard.socket.push(id));
     for (;;) {
       await fetch('/', { method: 'POST', body: JSON.stringify(heard) }).catch((error) => console.warn(String(error)));

@@ -1,4 +1,4 @@
-/** docs/http.md: the API over HTTP, with nothing but curl. */
+/** docs/guides/http.md: the API over HTTP, with nothing but curl. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -46,9 +46,9 @@ async function run({ text }: Block): Promise<string> {
 }
 
 test(
-  'the readme appends, reads, follows, traces and works for a group with curl',
+  'the curl commands in Getting started append, read, follow, trace and consume',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const block = blocksOf('../README.md', cluster.node(1)).find(({ text }) => text.startsWith('url='));
+    const block = blocksOf('getting-started.md', cluster.node(1)).find(({ text }) => text.startsWith('url='));
     assert.ok(block !== undefined);
     assert.match(await run(block), /"firstId".*"events":.*"soup".*^data: .*"soup".*"depth":0/ms);
     assert.equal((await cluster.client().group('cooks').info()).acknowledged, 1);
@@ -59,7 +59,7 @@ test(
   'the commands of the page do what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    const blocks = blocksOf('http.md', node).filter(({ language }) => language === 'sh');
+    const blocks = blocksOf('guides/http.md', node).filter(({ language }) => language === 'sh');
     assert.equal(blocks.length, PRINTED.length);
     for (const [at, block] of blocks.entries()) {
       const printed = await run(block);

@@ -13,7 +13,7 @@ test(
   'the program of the page hears every event once, in order, though the node is killed',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    const program = blocksOf('http.md', node).find(({ language }) => language === 'js');
+    const program = blocksOf('guides/websockets.md', node).find(({ language }) => language === 'js');
     let isOver = false;
     const sockets = new Set<WebSocket>();
     /** As browsers have it; they tell of no error that ends in a closed connection, either. */

@@ -166,9 +166,9 @@ test(
 );
 
 test(
-  'the example of docs/groups.md does what it says',
+  'the example of docs/guides/consumer-groups.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    assert.equal(await outputOf('groups.md', 'deliveries(', cluster.node(1)), '42\n');
+    assert.equal(await outputOf('guides/consumer-groups.md', 'deliveries(', cluster.node(1)), '42\n');
     assert.equal((await cluster.client().group('billing').info()).acknowledged, 2);
   }),
 );

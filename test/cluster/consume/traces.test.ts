@@ -121,9 +121,9 @@ test(
 );
 
 test(
-  'the example of docs/reading.md does what it says',
+  'the example of docs/guides/tracing.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('reading.md', 'trace(', cluster.node(1));
+    const output = await outputOf('guides/tracing.md', 'trace(', cluster.node(1));
     assert.equal(output, "[ '/payments/42', '/mails/42' ]\n");
   }),
 );

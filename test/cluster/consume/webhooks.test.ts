@@ -290,8 +290,11 @@ test(
 );
 
 test(
-  'the example of docs/webhooks.md does what it says',
+  'the example of docs/guides/webhooks.md does what it says',
   withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
-    assert.equal(await outputOf('webhooks.md', 'createServer', cluster.node(1)), '/orders/7 placed\n/orders/7 paid\n');
+    assert.equal(
+      await outputOf('guides/webhooks.md', 'createServer', cluster.node(1)),
+      '/orders/7 placed\n/orders/7 paid\n',
+    );
   }),
 );

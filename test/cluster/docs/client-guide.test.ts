@@ -1,4 +1,4 @@
-/** The programs of docs/client.md do what it says. */
+/** The programs of docs/guides/typescript.md do what it says. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { outputOf } from '../../support/docs.js';
@@ -8,10 +8,26 @@ test(
   'a value is written and read, and orders are typed and paid once',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    assert.equal(await outputOf('client.md', 'client.get(id)', node), '/orders/7 placed { total: 42 }\n42\n');
-    assert.equal(await outputOf('client.md', 'defineEvents', node), '8 42\n{ due: 0 }\n');
+    assert.equal(
+      await outputOf('guides/typescript.md', 'client.get(id)', node),
+      '/orders/7 placed { total: 42 }\n42\n',
+    );
+    assert.equal(await outputOf('guides/typescript.md', 'defineEvents', node), '8 42\n{ due: 0 }\n');
     let paid = 0;
     for await (const _ of cluster.client().read({ glob: '/orders/8/paid' })) paid++;
     assert.equal(paid, 1);
   }),
 );
+
+test(
+  'the programs in the README and the aggregates guide run as documented',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const node = cluster.node(1);
+    assert.equal(await outputOf('../README.md', 'client.read(', node), "placed { total: 42 }\npaid { by: 'card' }\n");
+    assert.equal(await outputOf('guides/aggregates.md', 'stock.change(', node), '0\n');
+  }),
+);
+
+test('the embedding example starts a node, appends an event and exits', async () => {
+  assert.equal(await outputOf('guides/embedding.md', 'startNode(', { address: '' }), '0000000000000000000100001\n');
+});

@@ -1,4 +1,4 @@
-/** docs/security.md, "A secured cluster", entered in an empty folder. */
+/** docs/operations/security.md, "A secured cluster", entered in an empty folder. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ test('the guide makes three secured nodes, a limited producer and a consumer, an
   const ports = await freePorts(3);
   const env = { PATH: `${cwd}:${process.env['PATH']}`, FLOTILLA_CLIENT_PORT: String(ports[0]) };
   const enter = (script: string): CommandProcess => new CommandProcess('/bin/sh', ['-ec', script], { cwd, env });
-  const [, section = ''] = readFileSync(join(ROOT, 'docs/security.md'), 'utf8')
+  const [, section = ''] = readFileSync(join(ROOT, 'docs/operations/security.md'), 'utf8')
     .replace(/\b300([012])\b/g, (_, at) => String(ports[at]))
     .split(/^## /m);
   const [keygen = '', servers = '', ...rest] = [...section.matchAll(/^```sh\n(.*?)^```/gms)].map(([, text]) => text);

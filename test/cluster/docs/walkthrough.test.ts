@@ -15,12 +15,12 @@ const BACON = '\nEventId: 0000000000000000000200001\nNamespace: /food/breakfast/
 const SALAD = '\nEventId: 0000000000000000000300001\nNamespace: /food/lunch/salad\n';
 const BEER = "\nEventId: 0000000000000000000400001\nNamespace: /drinks/beer\nwow, I'm such a great dancer\n";
 
-test('the walk-through of the readme, letter by letter', withCluster({ spell }, walkThrough));
+test('the cluster walk-through prints the documented output', withCluster({ spell }, walkThrough));
 
 async function walkThrough(cluster: Cluster): Promise<void> {
   await startOneByOne(cluster, [3, 1, 2]);
   const port = String(cluster.node(1).port);
-  /** The readme leaves out -H and -p where they are the defaults. */
+  /** The manual leaves out -H and -p where they are the defaults. */
   const env = { FLOTILLA_CLIENT_PORT: port };
   const run = (...args: string[]): Promise<CommandResult> => flotilla(args, { env });
 

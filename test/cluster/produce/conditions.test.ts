@@ -111,9 +111,9 @@ test(
 );
 
 test(
-  'the example of docs/producing.md does what it says',
+  'the example of docs/guides/conditional-appends.md does what it says',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('producing.md', 'expectNone', cluster.node(1));
+    const output = await outputOf('guides/conditional-appends.md', 'expectNone', cluster.node(1));
     assert.equal(output, "[ 'fulfilled', 'rejected' ]\n");
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ namespace }) => namespace),

@@ -209,9 +209,9 @@ test(
 );
 
 test(
-  'the example of docs/producing.md prints what it hears',
+  'the example of docs/guides/non-durable-events.md prints what it hears',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const output = await outputOf('producing.md', 'nonDurable', cluster.node(1));
+    const output = await outputOf('guides/non-durable-events.md', 'nonDurable', cluster.node(1));
     assert.deepEqual(output.split('\n').sort(), ['', '1 node took it', 'false /cursors/ann { x: 3 }']);
   }),
 );

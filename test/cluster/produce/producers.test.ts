@@ -150,11 +150,11 @@ test(
 );
 
 test(
-  'the example of docs/producing.md may be run again and again',
+  'the example of docs/guides/producing.md may be run again and again',
   withReadyCluster({}, async (cluster) => {
     for (let run = 1; run <= 2; run++)
       assert.equal(
-        await outputOf('producing.md', 'openProducer', cluster.node(3)),
+        await outputOf('guides/producing.md', 'openProducer', cluster.node(3)),
         '3 batches are there\n',
         `run ${run}`,
       );

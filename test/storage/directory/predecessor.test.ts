@@ -89,7 +89,7 @@ test('a node without peers does not begin anew: it changes nothing, and names th
   const before = directory.identity;
   await assert.rejects(directory.beginAnew(new FlotillaError('DATA_LOSS', 'record 7 is missing')), {
     code: 'DATA_LOSS',
-    message: /record 7 is missing.*flotilla verify.*flotilla restore.*operating\.md/,
+    message: /record 7 is missing.*flotilla verify.*flotilla restore.*recovery\.md/,
   });
   assert.deepEqual(directory.identity, before);
 });

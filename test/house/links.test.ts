@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+
+const SCRIPT = fileURLToPath(new URL('../../scripts/check-links.mjs', import.meta.url));
+
+test('the link check reports missing files and headings, and accepts valid links', (context) => {
+  const root = mkdtempSync(join(tmpdir(), 'flotilla-links-'));
+  context.after(() => rmSync(root, { recursive: true }));
+  mkdirSync(join(root, 'docs'));
+  writeFileSync(join(root, 'docs/a.md'), '# The `get` call\n\n[up](../README.md)\n\n```sh\n# comment\n[x](y)\n```\n');
+  writeFileSync(join(root, 'README.md'), '[a](docs/a.md#the-get-call) [b](docs/a.md#comment) [c](c.md) [d](#d)');
+  writeFileSync(join(root, 'source.ts'), '// See docs/a.md and docs/moved.md.');
+
+  const { status, stderr } = spawnSync(process.execPath, [SCRIPT, root], { encoding: 'utf8' });
+  assert.deepEqual(stderr.trim().split('\n'), [
+    'README.md: docs/a.md#comment: heading not found',
+    'README.md: c.md: file not found',
+    'README.md: #d: heading not found',
+    'source.ts: docs/moved.md: file not found',
+  ]);
+  assert.equal(status, 1);
+});
