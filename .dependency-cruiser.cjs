@@ -111,17 +111,27 @@ module.exports = {
       name: 'only-tools-load-offline',
       comment: 'tools on stopped nodes are loaded by the commands that need them, never by a server',
       severity: 'error',
-      from: { path: '^(src/(?!offline/)|cli/server/serve)' },
+      // The package root re-exports them under their deprecated names, so the server does not import it.
+      from: { path: '^(src/(?!offline/)|cli/server/serve)', pathNot: '^src/node/(index|compat/offline-tools)\\.ts$' },
       to: { path: '^src/offline/', reachable: true },
     },
     {
       name: 'enter-through-index',
       comment:
         'a folder of src is entered through its index.ts, or one that has an index.ts of its own; the ' +
-        'generated code and the gRPC server by file',
+        'generated code, the gRPC server and the node supervisor by file',
       severity: 'error',
       from: { path: '^(?:src/([^/]+)|cli)/' },
-      to: { path: '^src/[^/]+/.+', pathNot: ['^src/$1/', '/index\\.ts$', '^src/wire/gen/', '^src/rpc/server\\.ts$'] },
+      to: {
+        path: '^src/[^/]+/.+',
+        pathNot: [
+          '^src/$1/',
+          '/index\\.ts$',
+          '^src/wire/gen/',
+          '^src/rpc/server\\.ts$',
+          '^src/node/node-supervisor\\.ts$',
+        ],
+      },
     },
     {
       name: 'storage-knows-no-machine',

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { LIMITS } from '../../src/base/index.js';
 import { checkStreamName, parseEventId } from '../../src/event/index.js';
+import { parseAddress } from '../../src/node/config/index.js';
 import type { Restored, RestorePoint } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
@@ -43,13 +44,15 @@ export function restoreCommand(): Command {
       '--through <point>',
       'end with the batch of this event (an id, or a counter), or before the first one after this time',
     )
+    .option('--advertise <address>', 'deprecated: pass it to the server instead')
     .option('--verify-only', 'read and check everything, make nothing')
     .option('--json', 'print one object');
   return command.action(async (backup: string) => {
     const settings = new Settings(command);
     const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));
     const isNew = into === undefined;
-    if (!isNew) for (const name of ['data-dir', 'actor-id', 'verify-only']) refuseBesideInto(settings, name);
+    if (!isNew)
+      for (const name of ['data-dir', 'actor-id', 'advertise', 'verify-only']) refuseBesideInto(settings, name);
     if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'it goes only with --into');
     if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
     else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
@@ -103,10 +106,11 @@ async function restore(backupDirectory: string, settings: Settings): Promise<voi
   const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': say which node is to be made');
   const point = pointIn(settings);
   const dataDir = dataDirOf(settings);
+  const address = settings.checkedText('advertise', parseAddress);
   const { restoreFrom } = await import('../../src/offline/index.js');
   const restored = await withProgress('restoring', (say) => {
     const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
-    return restoreFrom({ backupDirectory, dataDir, actor, point, onProgress });
+    return restoreFrom({ backupDirectory, dataDir, actor, address, point, onProgress });
   });
   await printResult(settings.flag('json') ? { actorId: actor, ...restored } : reportOf(restored, dataDir, actor));
 }

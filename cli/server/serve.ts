@@ -11,7 +11,8 @@ import {
   resolveConfig,
   type ServerConfig,
 } from '../../src/node/config/index.js';
-import type { Logging, Metrics, RunningNode } from '../../src/node/index.js';
+import type { RunningNode } from '../../src/node/node-supervisor.js';
+import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
 import { EXIT, tellError } from '../io/output.js';
 import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
@@ -79,7 +80,7 @@ async function serve(flags: Flags): Promise<number> {
     optimiseEarly();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
-      const { startNode } = await import('../../src/node/index.js');
+      const { startNode } = await import('../../src/node/node-supervisor.js');
       return startNode(...parts);
     });
   }

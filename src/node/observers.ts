@@ -14,6 +14,7 @@ import {
   type StreamObserver,
 } from '../stream/index.js';
 import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
+import { mirrorDeprecated } from './compat/deprecated-metrics.js';
 
 /** Counts what a group tells, over all groups of the node, and logs what an operator wants to know of it. */
 export function observeGroup(
@@ -123,6 +124,7 @@ export function mirror(
     metrics.diskBallastBytes.set(space.ballastBytes);
     metrics.diskPressure.set(space.pressure);
     mirrorStreams(replication, metrics, measuredStreams);
+    mirrorDeprecated(replication, space, metrics);
   });
 }
 

@@ -80,6 +80,8 @@ export interface SurvivingStream {
   /** Counter of the last event, 0 for none. */
   readonly lastCounter: number;
   readonly voters: readonly number[];
+  /** @deprecated Use {@link Survivor.others}. */
+  readonly others: Survivor['others'];
 }
 
 export interface SurvivorOptions extends StoppedNodeAddress {
@@ -217,13 +219,14 @@ async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, i
 
 function survivorOf({ path, identity }: StoppedFolder, held: Held | undefined): Survivor {
   const streams = [...(held?.logs ?? [])].filter(([, { machine }]) => machine === STREAM_KIND.name);
+  const others = (held?.members ?? [])
+    .filter(({ actor }) => actor !== identity.actor)
+    .map(({ actor, address }) => ({ actorId: actor, address }));
   return {
     actorId: identity.actor,
     directory: path,
     clusterId: identity.clusterId ?? '',
-    others: (held?.members ?? [])
-      .filter(({ actor }) => actor !== identity.actor)
-      .map(({ actor, address }) => ({ actorId: actor, address })),
+    others,
     streams:
       held &&
       streams.map(([group, { tail, commitIndex, incarnation, memberships }]) => ({
@@ -234,6 +237,7 @@ function survivorOf({ path, identity }: StoppedFolder, held: Held | undefined): 
         commitIndex,
         lastCounter: tail.nextCounter - 1,
         voters: latestOf(memberships).voters,
+        others,
       })),
     lostStreams: held === undefined ? [] : lostWith(held),
   };

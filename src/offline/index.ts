@@ -1,7 +1,15 @@
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
 export { type BackupOptions, type BackupRun, type BackupSummary, backUp, verifyBackup } from './backup.js';
 export { type BackupAllOptions, backUpAll, backupsIn, type StreamBackup } from './backup-all.js';
-export { type DumpEnd, type DumpedEnd, type DumpSink, dumpNode, requireReached, requireSameActor } from './dump.js';
+export {
+  type DumpEnd,
+  type DumpedEnd,
+  type DumpOptions,
+  type DumpSink,
+  dumpNode,
+  requireReached,
+  requireSameActor,
+} from './dump.js';
 export {
   inspectSurvivor,
   recoverSurvivor,

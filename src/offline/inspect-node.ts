@@ -10,7 +10,7 @@ import {
   messageOf,
   type Term,
 } from '../base/index.js';
-import { streamOf } from '../machine/cluster/index.js';
+import { type ClusterState, streamOf } from '../machine/cluster/index.js';
 import type { HardState } from '../raft/index.js';
 import {
   groupIdsAmong,
@@ -23,6 +23,7 @@ import { unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
+import { type InspectedMembership, withClusterFields } from './compat/deprecated-fields.js';
 import { heldClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
@@ -46,7 +47,7 @@ export interface InspectedGroup {
   readonly hardState: HardState | string;
   readonly marker: Marker | string;
   /** The latest in the log. */
-  readonly membership: Membership | undefined;
+  readonly membership: InspectedMembership | undefined;
   readonly segments: readonly InspectedSegment[];
   /** The last record, where a crash has left it only in the node's journal. */
   readonly journaledThrough?: LogIndex;
@@ -85,13 +86,14 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
   return await withHeldNode(node, async (held) => {
     const { path, actor, scratchPath } = held;
     // Where the catalogue is damaged, the groups have to be told apart by their numbers.
-    const { streams } = await heldClusterState(held).catch(() => ({ streams: [] }));
+    const cluster = await heldClusterState(held).catch(() => undefined);
+    const streams = cluster?.streams ?? [];
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     // To tell of damage is left to verify.
     const journaled = await unlessDamaged(readJournal(nodeDisk, groupsPathOf(path)));
     const groups: InspectedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
-      const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath);
+      const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath, cluster);
       const last = journaled?.get(group)?.at(-1)?.index;
       const isAhead = last !== undefined && found.segments.every(({ records }) => (records?.to ?? 0) < last);
       groups.push({ ...found, stream: streamOf({ streams }, group)?.name, ...(isAhead && { journaledThrough: last }) });
@@ -103,6 +105,8 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
 /** Without the keys: what is shown must not let anybody pass for this node. */
 export type ShownIdentity = Omit<NodeIdentity, 'secret' | 'predecessor'> & {
   readonly predecessor?: Omit<Predecessor, 'secret'>;
+  /** @deprecated Use `predecessor`. */
+  readonly successorOf?: Omit<Predecessor, 'secret'>;
 };
 
 async function identityOf(path: string): Promise<ShownIdentity | string> {
@@ -112,7 +116,7 @@ async function identityOf(path: string): Promise<ShownIdentity | string> {
     const { secret: _, predecessor, ...shown } = identity;
     if (predecessor === undefined) return shown;
     const { secret: __, ...former } = predecessor;
-    return { ...shown, predecessor: former };
+    return { ...shown, predecessor: former, successorOf: former };
   } catch (error) {
     return messageOf(error);
   }
@@ -122,6 +126,7 @@ async function inspectGroup(
   path: string,
   group: GroupId,
   scratchPath: string,
+  cluster: ClusterState | undefined,
 ): Promise<Omit<InspectedGroup, 'stream'>> {
   const view = await viewGroup(nodeDisk, path, group);
   const segments: InspectedSegment[] = [];
@@ -139,7 +144,7 @@ async function inspectGroup(
     incarnation,
     hardState: typeof hardState === 'string' ? hardState : hardStateOf(hardState),
     marker: shown(view.marker.newest),
-    membership,
+    membership: membership && withClusterFields(membership, cluster),
     segments,
   };
 }

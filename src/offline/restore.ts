@@ -21,6 +21,7 @@ import { EMPTY_LOG_TAIL, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
 import { backupsIn } from './backup-all.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
+import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
 import { isThere } from './held-node.js';
 import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAll } from './new-cluster-membership.js';
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
@@ -30,6 +31,12 @@ export interface RestoreOptions {
   readonly backupDirectory: string;
   readonly dataDir: string;
   readonly actor: number;
+  /**
+   * The HOST:PORT to record for the node until its first start.
+   *
+   * @deprecated A node announces its address when it starts.
+   */
+  readonly address?: string | undefined;
   /** Absent: everything. */
   readonly point?: RestorePoint | undefined;
   /** Called with the counter of the last event that is written. */
@@ -41,7 +48,7 @@ export interface RestoreOptions {
 }
 
 /** A node that was made of backups. */
-export interface Restored {
+export interface Restored extends DeprecatedRestoredFields {
   readonly directory: string;
   readonly clusterId: string;
   readonly streams: readonly RestoredLog[];
@@ -99,7 +106,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
     const streams = await fill(folder, sources, options).finally(() => lock.release());
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);
-    return { directory, clusterId, streams };
+    return { directory, clusterId, streams, ...deprecatedRestoredFields(streams) };
   } catch (error) {
     // What can't be removed now is made anew by the next restore.
     await disk.remove(path).catch(() => undefined);
@@ -136,7 +143,7 @@ async function fill(folder: NewNode, sources: readonly Source[], options: Restor
   const storage = await openFolder(folder, options.segmentBytes);
   const streams: RestoredLog[] = [];
   try {
-    await found(storage, identity, sources);
+    await found(storage, identity, sources, options.address);
     for (const source of sources) streams.push(await restoreStream(storage, source, options));
   } finally {
     await storage.close();
@@ -148,7 +155,12 @@ async function fill(folder: NewNode, sources: readonly Source[], options: Restor
 }
 
 /** The new cluster's own group, with the record that names its member and its streams. */
-async function found(storage: LevelStorage, identity: NewNode['identity'], sources: readonly Source[]): Promise<void> {
+async function found(
+  storage: LevelStorage,
+  identity: NewNode['identity'],
+  sources: readonly Source[],
+  address = '',
+): Promise<void> {
   const { clusterId, actor, instance } = identity;
   const group = CLUSTER_GROUP;
   const incarnation = incarnationOf(clusterId, CLUSTER_GROUP_NAME);
@@ -161,7 +173,7 @@ async function found(storage: LevelStorage, identity: NewNode['identity'], sourc
     })
     .sort((a, b) => a.group - b.group);
   // Where the node is started, it says so itself.
-  const founding: Founding = { clusterId, members: [{ actor, instance, address: '' }], streams };
+  const founding: Founding = { clusterId, members: [{ actor, instance, address }], streams };
   const payload = encodeContent(founding);
   const unsealed = { kind: 'cluster', term: term(1), eventCount: 0, payloadBytes: payload.byteLength } as const;
   const record = sealRecord(EMPTY_LOG_TAIL, unsealed, (target) => target.set(payload));

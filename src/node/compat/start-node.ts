@@ -1,0 +1,38 @@
+import type { Logging, Metrics } from '../../telemetry/index.js';
+import type { VersionRange } from '../../wire/index.js';
+import * as supervisor from '../node-supervisor.js';
+import { createFurtherGroups } from './further-groups.js';
+import { ReplicaHost } from './replicas.js';
+import { type ServerConfig, withDefaults } from './server-config.js';
+
+/** A node that runs in this process. */
+export interface RunningNode extends supervisor.RunningNode {
+  /** @deprecated Use `service` to append and read, and `streams` for the Raft state. */
+  readonly replicas: ReplicaHost | undefined;
+}
+
+interface TestOptions {
+  readonly versions?: VersionRange;
+  /** @deprecated Create streams with `service.streams.create`. */
+  readonly furtherGroups?: number | undefined;
+}
+
+/**
+ * Starts a node in this process and resolves once it listens. It then forms or joins its cluster in the background;
+ * `/readyz` reports when it can serve. Rejects with a FlotillaError if the node cannot start.
+ *
+ * @example
+ * const node = await startNode(config, logging, createMetrics());
+ * await node.stop('shutting down');
+ */
+export async function startNode(
+  config: ServerConfig,
+  logging: Logging,
+  metrics: Metrics,
+  { furtherGroups = 0, ...internals }: TestOptions = {},
+): Promise<RunningNode> {
+  const node = await supervisor.startNode(await withDefaults(config), logging, metrics, internals);
+  void createFurtherGroups(node, furtherGroups, logging.logger('node'));
+  const get = (): ReplicaHost | undefined => node.streams && new ReplicaHost(node.streams);
+  return Object.defineProperty(node, 'replicas', { get }) as RunningNode;
+}
