@@ -8,4 +8,4 @@ lint:
     - COMMENT_RPC
 breaking:
   use:
-    - WIRE_JSON
+    - FILE

@@ -21,6 +21,11 @@ const CHECKS = [
   },
   { name: 'protocol lint', command: [tool('buf'), 'lint'] },
   {
+    name: 'protocol is compatible with each release',
+    command: [process.execPath, '--import', 'tsx', 'scripts/compat/check-protocol.ts'],
+    remedy: 'see docs/internals/compatibility-checks.md',
+  },
+  {
     name: 'generated code is current',
     command: [process.execPath, 'scripts/check-generated.mjs'],
     remedy: 'npm run generate',

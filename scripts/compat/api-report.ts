@@ -35,13 +35,16 @@ export function apiReport(root: string): ApiReport {
   const entries = Object.entries(ENTRIES)
     .map(([entry, folder]) => ({ entry, path: join(root, 'dist/src', folder, 'index.d.ts') }))
     .filter(({ path }) => existsSync(path));
-  const program = ts.createProgram(entries.map(({ path }) => path), {
-    strict: true,
-    module: ts.ModuleKind.NodeNext,
-    lib: ['lib.es2023.d.ts'],
-    types: ['node'],
-    typeRoots: [join(root, 'node_modules/@types')],
-  });
+  const program = ts.createProgram(
+    entries.map(({ path }) => path),
+    {
+      strict: true,
+      module: ts.ModuleKind.NodeNext,
+      lib: ['lib.es2023.d.ts'],
+      types: ['node'],
+      typeRoots: [join(root, 'node_modules/@types')],
+    },
+  );
   const checker = program.getTypeChecker();
   const describer = new TypeDescriber(checker);
   const exports: Members = {};
@@ -91,6 +94,8 @@ class TypeDescriber {
     if (file.includes('/typescript/lib/')) return this.withArguments(symbol.name.replace(/^Readonly/, ''), type);
     if (isExternal(symbol)) return symbol.name;
     if (symbol.flags & SymbolFlags.Class && !PUBLIC_CLASSES.test(file)) return INTERNAL;
+    // Only a node updates its metrics, so their names are public and their methods are not.
+    if (file.includes('/telemetry/') && /Counter|Gauge|Histogram|State/.test(symbol.name)) return INTERNAL;
     const { target = type } = type as ts.TypeReference;
     return target === type ? undefined : { ...this.argumentsOf('', type), '(of)': this.shapeOf(target) };
   }
@@ -134,7 +139,10 @@ class TypeDescriber {
       this.add(members, name, property, (property.flags & SymbolFlags.Optional) !== 0);
     }
     for (const { type: value } of this.checker.getIndexInfosOfType(type)) members['[key]'] = this.shapeOf(value);
-    for (const [key, kind] of [['()', SignatureKind.Call], ['new()', SignatureKind.Construct]] as const) {
+    for (const [key, kind] of [
+      ['()', SignatureKind.Call],
+      ['new()', SignatureKind.Construct],
+    ] as const) {
       // A constructor that is marked internal has no declaration.
       const signatures = this.checker.getSignaturesOfType(type, kind).filter(({ declaration }) => declaration);
       if (signatures.length > 0) members[key] = unionOrSingle(signatures.map((each) => this.signatureOf(each)));
@@ -146,7 +154,12 @@ class TypeDescriber {
     const members: Members = {};
     for (const [position, parameter] of signature.parameters.entries()) {
       const declaration = parameter.valueDeclaration as ts.ParameterDeclaration | undefined;
-      this.add(members, `arg${position}`, parameter, Boolean(declaration?.questionToken ?? declaration?.dotDotDotToken));
+      this.add(
+        members,
+        `arg${position}`,
+        parameter,
+        Boolean(declaration?.questionToken ?? declaration?.dotDotDotToken),
+      );
     }
     return { ...members, returns: this.shapeOf(signature.getReturnType()) };
   }

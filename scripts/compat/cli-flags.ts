@@ -1,0 +1,44 @@
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Command } from 'commander';
+
+/** Imports a module from the `dist` folder of a built checkout. */
+export async function importBuilt<Module>(root: string, path: string): Promise<Module> {
+  return await import(pathToFileURL(join(root, 'dist', path)).href);
+}
+
+type Commands = Record<string, () => Command | Promise<Command>>;
+
+/** Lists every command, positional argument and flag of a built checkout. */
+export async function cliFlags(root: string): Promise<string[]> {
+  const { COMMANDS } = await importBuilt<{ COMMANDS?: Commands }>(root, 'cli/command-line.js');
+  const entries: string[] = [];
+  for (const [name, load] of Object.entries(COMMANDS ?? (await firstReleaseCommands(root))))
+    entries.push(...entriesOf(name, await load()));
+  return entries;
+}
+
+function entriesOf(name: string, command: Command): string[] {
+  const flags = command.options.flatMap(({ short, long, required }) => {
+    const flag = `${long}${required ? ' VALUE' : ''}`;
+    return short === undefined ? [flag] : [flag, `${short} for ${long}`];
+  });
+  const positions = command.registeredArguments.flatMap(({ required }, position) => [
+    `argument ${position + 1}`,
+    ...(required ? [] : [`argument ${position + 1} is optional`]),
+  ]);
+  return [
+    name,
+    ...[...positions, ...flags].map((entry) => `${name}: ${entry}`),
+    ...command.commands.flatMap((child) => entriesOf(`${name} ${child.name()}`, child)),
+  ];
+}
+
+/** Release a8c31cb does not export its table of commands. */
+async function firstReleaseCommands(root: string): Promise<Commands> {
+  const names = 'serve produce backup restore consume get export import namespaces cluster inspect verify dump stream';
+  const entries = names
+    .split(' ')
+    .map(async (name) => [name, (await importBuilt<Commands>(root, `cli/${name}.js`))[`${name}Command`]]);
+  return Object.fromEntries(await Promise.all(entries));
+}

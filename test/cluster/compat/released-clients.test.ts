@@ -1,0 +1,86 @@
+/** The clients and command lines of the releases, built from git history, against a node of this checkout. */
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { JsonKeys } from '../../../scripts/compat/json-keys.js';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
+import { missingFrom, recordedList, releases } from '../../../scripts/compat/records.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
+import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
+import { releaseBuild, releasedClient } from './release-build.js';
+import { toArray } from './to-array.js';
+
+const EVENT = { namespace: '/a', data: 'text' };
+
+for (const release of releases()) {
+  test(
+    `the client of ${release} works with a current node`,
+    withReadyCluster({ nodes: 1 }, async (cluster) => {
+      await using client = new (await releasedClient(release))({ hosts: cluster.node(1).address });
+      const ids = (await client.append([EVENT, EVENT])).ids();
+      assert.deepEqual(
+        (await toArray(client.read())).map(({ id }) => id),
+        ids,
+      );
+      assert.deepEqual(await toArray(client.read({ until: 0 })), []);
+      assert.equal((await toArray(client.read({ since: 0 }))).length, 2);
+      const [tailed, { id }] = await Promise.all([toArray(client.tail({ limit: 3 })), client.produce(EVENT)]);
+      assert.equal(tailed.at(-1)?.id, id);
+
+      assert.equal((await client.stream()).settings.maxEvents, null);
+      await client.setStream({ maxEvents: 900, maxBytes: 1e9, maxAgeMs: 1e8 });
+      const changed = await client.setStream({ maxEvents: null });
+      for (const { settings } of [changed, await client.stream(), await cluster.client().stream()])
+        assert.deepEqual([settings.maxEvents, settings.maxBytes, settings.maxAgeMs], [null, 1e9, 1e8]);
+
+      // Release ad8c9e0 requires a name.
+      for (const name of release === 'ad8c9e0' ? ['importer'] : ['importer', '']) {
+        const producer = await client.openProducer(name);
+        const [first, second] = await Promise.all([producer.append([EVENT]), producer.append([EVENT])]);
+        assert.deepEqual([second.eventId.counter - first.eventId.counter, producer.lastSequence], [1, 2]);
+      }
+      assert.equal((await client.openProducer('importer')).lastSequence, 2);
+    }),
+  );
+
+  test(
+    `the command line of ${release} works with a current node, and its backup restores`,
+    withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+      const root = await releaseBuild(release);
+      const keys = new JsonKeys(root, recordedList(release, 'cli'));
+      await keys.online(cluster);
+      const ran = new Set(keys.found.map((key) => key.split(':')[0]));
+      assert.deepEqual(
+        missingFrom(keys.found, release, 'json').filter((key) => ran.has(key.split(':')[0])),
+        [],
+      );
+
+      const node = cluster.node(1);
+      const cwd = dirname(cluster.dataDir);
+      await (await cluster.client().openProducer('importer')).append([EVENT]);
+      for (const line of [
+        'produce -n /b -d x',
+        'export -n /b --output events',
+        'import events',
+        'stream set --max-events none',
+        'backup backup',
+      ]) {
+        const args = [join(root, 'cli/flotilla.cjs'), ...line.split(' '), '-H', node.address];
+        const { code, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
+        assert.equal(code, 0, `${line}: ${stderr}`);
+      }
+      const events = await node.dump();
+      assert.equal(events.filter(({ namespace }) => namespace === '/b').length, 2);
+      await node.kill();
+      await rm(cluster.dataDir, { recursive: true });
+      const { code, stderr } = await flotilla(['restore', 'backup', '-d', 'data', '-A', '1'], { cwd });
+      assert.equal(code, 0, stderr);
+      await cluster.start();
+      const restored = cluster.client();
+      assert.equal((await restored.openProducer('importer')).lastSequence, 1);
+      assert.equal((await restored.stream()).settings.maxEvents, null);
+      assert.deepEqual(await node.dump(), events);
+    }),
+  );
+}

@@ -1,0 +1,111 @@
+/** Relayed calls have no schema, so only running both builds together shows that they still understand each other. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { ROOT } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+import { relayEveryCall } from './cluster-calls.js';
+import { releaseBuild, releasedClient } from './release-build.js';
+
+const RELEASE = 'ad8c9e0';
+const RELEASE_VERSION = 1;
+const RELEASE_CALLS = 58;
+const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
+
+const released = await releaseBuild(RELEASE);
+const ReleasedClient = await releasedClient(RELEASE);
+
+/** Selects the build for the node's next start, and clears its trace. */
+function install(node: ClusterNode, root: string): void {
+  node.program = [fileURLToPath(new URL('traced-node.mjs', import.meta.url))];
+  node.environment = { TRACED_ROOT: root, TRACE_PATH: `${node.logPath}.trace` };
+  writeFileSync(`${node.logPath}.trace`, '');
+}
+
+/** The calls that `node` defines, or that it has answered for the node with this actor id. */
+function traced(node: ClusterNode, kind: 'defines' | number): string[] {
+  return readFileSync(`${node.logPath}.trace`, 'utf8').match(new RegExp(`(?<=^${kind} ).*`, 'gm')) ?? [];
+}
+
+function pinnedClient({ address }: ClusterNode, stream: string): FlotillaClient {
+  const client = new ReleasedClient({ hosts: address, stream, followLeader: false });
+  // No option keeps a client from switching to another member, which would bypass the relay.
+  Object.assign(Reflect.get(client, 'context').hosts, { learn: () => undefined, prefer: () => undefined });
+  return client;
+}
+
+test(
+  `a cluster of ${RELEASE} is upgraded node by node under load, with one rollback`,
+  withCluster({ nodes: 5, args: ARGS }, async (cluster, context) => {
+    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const hosts = [first, second, third].map(({ address }) => address);
+    for (const node of cluster.nodes) {
+      node.peers = hosts;
+      install(node, node.actor === 4 ? ROOT : released);
+    }
+    for (const node of [first, second, third]) node.start();
+    await cluster.ready();
+
+    await using oldClient = new ReleasedClient({ hosts });
+    const loads = Object.entries({ old: oldClient, new: cluster.client({ hosts }) }).map(
+      ([name, client]) =>
+        new RecordedProducers((event) => sleep(20).then(() => client.produce(event)), { workers: 4, name }),
+    );
+    const progress = () => Promise.all(loads.map((load) => load.progress(20)));
+    const activeVersions = () =>
+      Promise.all(cluster.running.map(async (node) => (await node.clusterStatus()).activeVersion));
+    const restart = async (node: ClusterNode, root: string): Promise<void> => {
+      assert.deepEqual(await activeVersions(), [RELEASE_VERSION, RELEASE_VERSION, RELEASE_VERSION]);
+      assert.equal((await node.kill('SIGTERM')).code, 0);
+      install(node, root);
+      node.start();
+      await cluster.ready();
+      await progress();
+      assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_new_beginnings_total 0$/m);
+    };
+
+    try {
+      await progress();
+      await restart(first, ROOT);
+      const directions = [
+        { caller: first, leader: second, guest: cluster.node(4) },
+        { caller: second, leader: first, guest: cluster.node(5) },
+      ];
+      for (const roles of directions)
+        await relayEveryCall({ ...roles, connect: (stream) => pinnedClient(roles.caller, stream) });
+      // The list comes from the release's own registry, so no call can be overlooked.
+      const calls = traced(second, 'defines');
+      assert.equal(calls.length, RELEASE_CALLS);
+      const unused = directions.flatMap(({ caller, leader }) => {
+        const answered = traced(leader, caller.actor);
+        return calls.filter((name) => !answered.includes(name)).map((name) => `${name} from node ${caller.actor}`);
+      });
+      assert.deepEqual(unused, []);
+
+      await restart(second, ROOT);
+      await restart(first, released);
+      await restart(third, ROOT);
+      await restart(first, ROOT);
+      await until('the new version is active', async () =>
+        (await activeVersions()).every((version) => version === SPOKEN_VERSIONS.highest),
+      );
+      await progress();
+    } finally {
+      await Promise.all(loads.map((load) => load.stop()));
+    }
+    const events = await cluster.equalDumps();
+    context.diagnostic(`${events.length} events were appended during the upgrade`);
+    for (const load of loads) {
+      load.verify(events);
+      assert.deepEqual([...load.refused, ...load.unknown], []);
+    }
+  }),
+);

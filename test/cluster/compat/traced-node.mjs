@@ -1,0 +1,28 @@
+// Runs the server of the build in TRACED_ROOT. Appends to TRACE_PATH which relayed calls it defines ("defines NAME") and
+// which it has answered ("ACTOR NAME", with the actor id of the relaying node).
+import { appendFileSync, readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+
+const dist = join(process.env.TRACED_ROOT, 'dist');
+const load = (path) => import(pathToFileURL(join(dist, path)).href);
+const trace = (line) => appendFileSync(process.env.TRACE_PATH, `${line}\n`);
+
+const { RelayedCalls } = await load(
+  readdirSync(dist, { recursive: true }).find((path) => basename(path) === 'relayed-calls.js'),
+);
+const { answerTo } = RelayedCalls.prototype;
+RelayedCalls.prototype.answerTo = function (name, answer) {
+  trace(`defines ${name}`);
+  answerTo.call(this, name, (caller, relay) => {
+    const send = relay.send.bind(relay);
+    relay.send = (...args) => {
+      trace(`${relay.from} ${name}`);
+      relay.send = send;
+      return send(...args);
+    };
+    return answer(caller, relay);
+  });
+};
+
+await load('cli/main.js');

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
+import { apiBreaks } from '../../scripts/compat/api-breaks.js';
+import { apiReport } from '../../scripts/compat/api-report.js';
+import { cliFlags } from '../../scripts/compat/cli-flags.js';
+import {
+  CURRENT_API_PATH,
+  missingFrom,
+  ROOT,
+  readApi,
+  recordedList,
+  recordPath,
+  releases,
+} from '../../scripts/compat/records.js';
+
+const current = apiReport(ROOT);
+
+test('the committed API report is up to date', () => {
+  const committed = readApi(CURRENT_API_PATH);
+  const before = { ...committed.exports, ...committed.types };
+  const after = { ...current.exports, ...current.types };
+  const changed = Object.keys({ ...before, ...after }).filter((name) => !isDeepStrictEqual(before[name], after[name]));
+  assert.deepEqual(changed, [], `${changed.join(', ')} changed; run "npm run compat" and review the diff`);
+});
+
+for (const release of releases()) {
+  const released = readApi(recordPath(release, 'api.yaml'));
+
+  test(`the types and signatures of ${release} still hold`, () => {
+    assert.deepEqual(apiBreaks(released, current), recordedList(release, 'known-api').sort());
+  });
+
+  test(`the values that ${release} exported can be imported`, async () => {
+    for (const [entry = '', kind, name = ''] of Object.keys(released.exports).map((key) => key.split(' ')))
+      if (kind === 'value') assert.ok(name in (await import(entry)), `${entry} does not export ${name}`);
+  });
+
+  test(`the commands and flags of ${release} still exist`, async () => {
+    assert.deepEqual(missingFrom(await cliFlags(ROOT), release, 'cli'), []);
+  });
+}
