@@ -1,4 +1,5 @@
 import { ACCESS_LIMITS } from './access-limits.js';
+import { CLIENT_LIMITS } from './client-limits.js';
 import { HTTP_LIMITS } from './http-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
 import { WEBHOOK_LIMITS } from './webhook-limits.js';
@@ -187,22 +188,6 @@ export const LIMITS = {
   sharedTailSteps: 16,
   sharedTailEvents: 2048,
 
-  // What may wait in a client
-  /** Batches of one producer that were sent and not answered, at most as many as the stream remembers of it. */
-  clientBatchesInFlight: 16,
-  /** Conditional ones, each of a producer of its own. */
-  clientIndependentInFlight: 256,
-  /** A client says "not writable" above these; see FlotillaClient.drained(). */
-  clientBufferBytes: 16 * MiB,
-  clientBufferCalls: 65536,
-  /** Beyond these produce() is refused with TOO_MANY_REQUESTS. */
-  clientPendingBytes: 256 * MiB,
-  clientPendingCalls: 1048576,
-  /** A larger batch travels alone, so that a node which finds it too large refuses nothing else with it. */
-  clientLoneBatchBytes: 1 * MiB,
-  /** Addresses that a client was given or learned. */
-  clientHosts: 64,
-
   /** Stretches of ids that an import remembers, to find the new ids of parents: those it met last. */
   importedStretches: 262_144,
 
@@ -385,6 +370,7 @@ export const LIMITS = {
   configFileAliases: 16,
 
   ...ACCESS_LIMITS,
+  ...CLIENT_LIMITS,
   ...HTTP_LIMITS,
   ...TIME_LIMITS,
   ...WEBHOOK_LIMITS,

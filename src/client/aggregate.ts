@@ -1,12 +1,16 @@
-import { FlotillaError } from '../base/index.js';
+import { type ErrorCode, FlotillaError } from '../base/index.js';
 import { literalGlob } from '../event/index.js';
 import { checkOptions, checkTexts } from './arguments.js';
+import type { ClientContext } from './connection/attempts.js';
+import { readInTurn } from './connection/read-in-turn.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { Contender } from './contention.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
 import type { Receipt } from './produce/receipt.js';
-import type { EventIterator } from './read/event.js';
-import type { ReadOptions } from './read/event-read.js';
+import { EventIterator } from './read/event.js';
+import { EventRead } from './read/event-read.js';
+import type { ReadOptions, ReadStarted } from './read/read-options.js';
 import type { EventForm } from './typed/event-form.js';
 
 /** Which events make a state: those at and below a namespace, or those that globs select. */
@@ -17,12 +21,28 @@ export type Evolve<State, Out> = (state: State, event: Out) => State;
 
 interface Source {
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
-  read(options?: ReadOptions): EventIterator;
 }
+
+interface Loaded<State> {
+  readonly state: State;
+  /** Counter of the last event in the state; 0 if there is none. */
+  readonly version: number;
+  /** The end of the stream at the time of the read. The state includes all of its events up to there. */
+  readonly endId: string;
+  /** The node did not check with a majority, so it may have been behind. */
+  readonly isLocal: boolean;
+}
+
+/** Errors of an append that mean that the stream has moved on since the load. */
+const CONFLICTS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
+
+/** Errors about the events themselves, which a decision on a stale state may have caused. */
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set(['INVALID_ARGUMENT', 'SCHEMA_VIOLATION', 'MESSAGE_TOO_LARGE']);
 
 /** What events come to, and the way to add to them only what their state allows. */
 export class Aggregate<State, Out, In> {
   private readonly source: Source;
+  private readonly context: ClientContext;
   private readonly form: EventForm<Out, In>;
   private readonly globs: readonly string[];
   private readonly initial: State;
@@ -31,12 +51,14 @@ export class Aggregate<State, Out, In> {
   /** @internal Made by FlotillaClient. */
   constructor(
     source: Source,
+    context: ClientContext,
     form: EventForm<Out, In>,
     options: { readonly of: AggregateScope; readonly initial: State; readonly evolve: Evolve<State, Out> },
   ) {
     checkOptions(options, { evolve: 'function' });
     const { of, initial, evolve } = options;
     this.source = source;
+    this.context = context;
     this.form = form;
     this.globs = globsOf(of);
     this.initial = initial;
@@ -45,44 +67,116 @@ export class Aggregate<State, Out, In> {
 
   /** The state that all its events make. */
   async read(options: CallOptions = {}): Promise<State> {
-    return (await this.readOn({ state: this.initial, last: undefined }, signalOf(options))).state;
+    return (await this.load(undefined, signalOf(options))).state;
   }
 
   /**
-   * Appends what `decide` makes of the state, and nothing where that is nothing; then it resolves with undefined. Where
-   * others were faster, `decide` is asked again, with the state that they have made. What it throws is passed on.
+   * Loads the state, calls `decide`, and appends the events that it returns, provided that the state is still current.
+   * Otherwise it calls `decide` again with the newer state, so `decide` must have no side effects.
+   *
+   * Resolves with undefined if `decide` returns no events, and rejects with the error that it throws. Rejects with
+   * CONDITION_FAILED if other writers win every attempt for the client's `timeoutMs`.
+   *
+   * @example
+   * await account.change((balance) => (balance >= 80 ? [{ namespace: '/accounts/ann/withdrawn', data: 80 }] : []));
    */
   async change(
     decide: (state: State) => readonly In[] | Promise<readonly In[]>,
     options: CallOptions = {},
   ): Promise<Receipt | undefined> {
     const signal = signalOf(options);
-    let known = await this.readOn({ state: this.initial, last: undefined }, signal);
-    for (;;) {
-      const events = this.form.encode(await decide(known.state));
-      if (events.length === 0) return undefined;
-      try {
-        return await this.source.append(events, { expectNone: this.globs, after: known.last, signal });
-      } catch (error) {
-        if (!(error instanceof FlotillaError) || error.code !== 'CONDITION_FAILED') throw error;
-        const { last } = known;
-        known = await this.readOn(known, signal);
-        // The node at hand is behind, and can't tell what was in the way.
-        if (known.last === last) throw error;
+    const contender = new Contender(this.context, this.globs, signal);
+    try {
+      if (contender.isContended) await contender.takeTurn();
+      let loaded = await this.loadOptimistically(signal);
+      for (;;) {
+        let rejection: { readonly error: unknown } | undefined;
+        let events: readonly EventInput[] | undefined;
+        try {
+          events = this.form.encode(await decide(loaded.state));
+          if (events.length > 0)
+            return await this.source.append(events, { expectNone: this.globs, after: positionOf(loaded), signal });
+        } catch (error) {
+          if (events !== undefined && error instanceof FlotillaError && !REJECTIONS.has(error.code)) {
+            loaded = await this.afterConflict(error, loaded, contender, signal);
+            continue;
+          }
+          rejection = { error };
+        }
+        // No append has validated the state, so a read has to.
+        const { version } = loaded;
+        if (loaded.isLocal) loaded = await this.refresh(loaded, undefined, signal);
+        if (loaded.version !== version) continue;
+        if (rejection !== undefined) throw rejection.error;
+        return undefined;
       }
+    } finally {
+      contender.leave();
     }
   }
 
-  private async readOn(
-    { state, last }: { state: State; last: string | undefined },
-    signal: AbortSignal | undefined,
-  ): Promise<{ state: State; last: string | undefined }> {
-    for await (const event of this.source.read({ glob: this.globs, startAfter: last, signal })) {
-      state = this.evolve(state, this.form.decode(event));
-      last = event.id;
-    }
-    return { state, last };
+  /** Skips the quorum round, unless the node lacks a write that was acknowledged to this client. */
+  private async loadOptimistically(signal: AbortSignal | undefined): Promise<Loaded<State>> {
+    const { first, lastAcknowledgedId } = this.context.incarnation;
+    // The first read pins the stream's incarnation, which a stale node might get wrong.
+    if (first === '') return await this.load(undefined, signal);
+    const loaded = await this.load('local', signal);
+    return loaded.endId >= lastAcknowledgedId ? loaded : await this.refresh(loaded, undefined, signal);
   }
+
+  /** Returns the state for the next attempt. Rethrows the error of the append if another attempt cannot help. */
+  private async afterConflict(
+    error: FlotillaError,
+    stale: Loaded<State>,
+    contender: Contender,
+    signal: AbortSignal | undefined,
+  ): Promise<Loaded<State>> {
+    if (!CONFLICTS.has(error.code)) throw error;
+    await contender.lost(error);
+    const loaded = await this.refresh(stale, 'confirmed', signal);
+    // The conflicting event is one that this caller may not read.
+    if (error.code === 'CONDITION_FAILED' && loaded.version === stale.version) throw error;
+    return loaded;
+  }
+
+  /** Applies the events since an earlier load, or starts over if retention has removed some of them. */
+  private async refresh(
+    earlier: Loaded<State>,
+    consistency: ReadOptions['consistency'],
+    signal: AbortSignal | undefined,
+  ): Promise<Loaded<State>> {
+    try {
+      return await this.load(consistency, signal, earlier);
+    } catch (error) {
+      if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED') throw error;
+      return await this.load(consistency, signal);
+    }
+  }
+
+  private async load(
+    consistency: ReadOptions['consistency'],
+    signal: AbortSignal | undefined,
+    earlier?: Loaded<State>,
+  ): Promise<Loaded<State>> {
+    let { state, version, endId } = earlier ?? { state: this.initial, version: 0, endId: '' };
+    const onStarted = (started: ReadStarted): void => {
+      if (started.endId !== undefined && started.endId > endId) endId = started.endId;
+    };
+    const options = { glob: this.globs, startAfter: earlier && positionOf(earlier), consistency, onStarted, signal };
+    for await (const event of new EventIterator(readInTurn(this.context, () => new EventRead(this.context, options)))) {
+      state = this.evolve(state, this.form.decode(event));
+      version = event.counter;
+    }
+    return { state, version, endId, isLocal: consistency === 'local' };
+  }
+}
+
+/**
+ * The id after which an event would be new to the state. The end of the read is better than the aggregate's last event:
+ * retention removes it later, the leader has less to search, and concurrent commands can share a condition.
+ */
+function positionOf({ version, endId }: Loaded<unknown>): string | undefined {
+  return version === 0 ? undefined : endId;
 }
 
 function globsOf(of: AggregateScope): readonly string[] {

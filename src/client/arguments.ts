@@ -9,7 +9,8 @@ type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
  */
 export function checkOptions(options: unknown, kinds: Readonly<Record<string, Kind>>, field = 'options'): void {
   if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: it must be an object`);
-  for (const [name, kind] of Object.entries(kinds)) {
+  for (const name in kinds) {
+    const kind = kinds[name];
     const value: unknown = Reflect.get(options, name);
     if (value === undefined || (kind === 'signal' ? isSignal(value) : typeof value === kind && value !== null))
       continue;

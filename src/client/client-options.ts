@@ -28,7 +28,7 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
 }
 
 /** What a client begins with. Throws INVALID_ARGUMENT, which names the option. */
-export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'onConnected'> {
+export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
   checkOptions(options, { stream: 'string', followLeader: 'boolean' });
   const { hosts = 'localhost', stream = DEFAULT_STREAM, followLeader = true } = options;
   checkStreamName(stream, 'stream');

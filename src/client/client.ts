@@ -1,7 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { FlotillaError } from '../base/index.js';
-import { formatEventId, parseEventId } from '../event/index.js';
-import { eventFromProto, proto } from '../wire/index.js';
+import { proto } from '../wire/index.js';
 import { Access } from './access.js';
 import {
   createStream,
@@ -20,6 +18,7 @@ import { Channel, type ChannelInfo, channelsOf } from './channel.js';
 import { type ClientOptions, contextOf } from './client-options.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from './connection/attempts.js';
+import { ConnectionPool } from './connection/connection-pool.js';
 import { LearnedMembers } from './connection/learned-members.js';
 import { readInTurn } from './connection/read-in-turn.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
@@ -43,10 +42,12 @@ import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
-import { type Event, EventIterator, plainEvent } from './read/event.js';
-import { EventRead, type ReadOptions } from './read/event-read.js';
+import { type Event, EventIterator } from './read/event.js';
+import { EventRead } from './read/event-read.js';
+import { getEvent } from './read/get-event.js';
 import { type LogOptions, type LogPart, LogRead } from './read/log-read.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
+import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
 import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
@@ -56,7 +57,6 @@ import { TypedClient } from './typed/typed-client.js';
 import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
 
 const CLUSTER = proto.ClusterServiceDefinition;
-const EVENT = proto.EventServiceDefinition;
 const GROUP = proto.GroupServiceDefinition;
 const STREAM = proto.StreamServiceDefinition;
 
@@ -65,7 +65,7 @@ const STREAM = proto.StreamServiceDefinition;
  * `retryable` whether the same call certainly had no effect and may succeed later.
  *
  * A client connects with its first call and keeps its connections until `close()`, or the end of an `await using`
- * block; until then it keeps the process alive.
+ * block. Once it has appended, it keeps the process alive until then.
  */
 export class FlotillaClient implements AsyncDisposable {
   /** Who may call the cluster, where it has a key. */
@@ -81,11 +81,9 @@ export class FlotillaClient implements AsyncDisposable {
   constructor(options: ClientOptions = {}) {
     // Each call that is under way listens.
     setMaxListeners(0, this.closing.signal);
-    this.context = {
-      closing: this.closing.signal,
-      onConnected: (address) => void this.members.connected(address),
-      ...contextOf(options),
-    };
+    const context = { closing: this.closing.signal, ...contextOf(options) };
+    const onConnected = (address: string): void => void this.members.connected(address);
+    this.context = { ...context, pool: new ConnectionPool(context), onConnected };
     this.members = new LearnedMembers(this.context);
     this.access = new Access(this.context);
     this.publisher = new Publisher(this.context);
@@ -149,7 +147,7 @@ export class FlotillaClient implements AsyncDisposable {
     initial: State,
     evolve: Evolve<State, Event>,
   ): Aggregate<State, Event, EventInput> {
-    return new Aggregate(this, AS_IT_IS, { of, initial, evolve });
+    return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve });
   }
 
   /**
@@ -227,13 +225,8 @@ export class FlotillaClient implements AsyncDisposable {
   /**
    * One event by its id (25 digits, or `counter.actor`). Rejects with NOT_FOUND where the stream has none of that id.
    */
-  async get(id: string, options: CallOptions = {}): Promise<Event> {
-    checkText(id, 'id');
-    const { stream, incarnation } = this.context;
-    const request = { stream, id: formatEventId(parseEventId(id, 'id')), incarnation: incarnation.first };
-    const { event } = await askInTurn(this.context, EVENT, 'get', request, { isRead: true, signal: signalOf(options) });
-    if (event === undefined) throw new FlotillaError('INTERNAL', 'the node answered without an event');
-    return plainEvent(eventFromProto(event));
+  get(id: string, options: CallOptions = {}): Promise<Event> {
+    return getEvent(this.context, id, options);
   }
 
   /**
@@ -372,6 +365,7 @@ export class FlotillaClient implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.closing.abort();
+    this.context.pool.close(clientClosed());
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
   }
 

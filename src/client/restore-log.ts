@@ -4,8 +4,9 @@ import { type ClientDuplex, RpcClient } from '../rpc/index.js';
 import { type LogRecord, proto } from '../wire/index.js';
 import { replicasOf } from './admin.js';
 import { checkOptions, checkText } from './arguments.js';
-import { Attempts, type ClientContext, KEEPALIVE } from './connection/attempts.js';
-import { connected } from './connection/read-in-turn.js';
+import { Attempts, type ClientContext } from './connection/attempts.js';
+import { connected } from './connection/connected.js';
+import { KEEPALIVE } from './connection/connection-pool.js';
 import { type CallOptions, linkSignals, signalOf } from './connection/signals.js';
 
 /** The log of a stream, as `readLog` gives it out. */

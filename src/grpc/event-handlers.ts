@@ -4,6 +4,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
 import { eventToProto, type proto, receiptToProto } from '../wire/index.js';
 import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
+import type { ReadHandlers } from './multiplex/multiplex-session.js';
 
 /** proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {
@@ -19,6 +20,17 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
         receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
         answer: (answer) => stream.send(answerToProto(answer)),
       }),
+    ...readHandlers(events),
+    openProducer: async (request, { caller }) => {
+      const { id, epoch, sequence, incarnation } = await events.openProducer(caller, request);
+      return { producerId: id, epoch, lastSequence: sequence, incarnation };
+    },
+  };
+}
+
+/** Shared by EventService and MultiplexService. */
+export function readHandlers(events: EventUseCases): ReadHandlers {
+  return {
     read: async (request, stream, { caller, signal }) => {
       const sink: ReadSink = {
         send: (part) => stream.send({ content: partToProto(part) }),
@@ -27,10 +39,6 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
       await events.readInto(caller, readFromProto(request), sink, signal);
     },
     get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
-    openProducer: async (request, { caller }) => {
-      const { id, epoch, sequence, incarnation } = await events.openProducer(caller, request);
-      return { producerId: id, epoch, lastSequence: sequence, incarnation };
-    },
   };
 }
 

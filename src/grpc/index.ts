@@ -5,8 +5,9 @@ import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { LegacyClients } from './compat/legacy-clients.js';
-import { eventHandlers } from './event-handlers.js';
+import { eventHandlers, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
+import { multiplexHandlers } from './multiplex/multiplex-session.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
 import { webhookHandlers } from './webhook-handlers.js';
 
@@ -18,6 +19,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
   const legacy = new LegacyClients(foundedByA8c31cb);
   server.add(...legacy.events(eventHandlers(events)));
+  server.add(proto.MultiplexServiceDefinition, multiplexHandlers(readHandlers(events)));
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));

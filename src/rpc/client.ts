@@ -15,6 +15,8 @@ import { Dialling } from './dialling.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { errorFromStatus, metadataOf, textOf } from './status.js';
 
+const DEFINITIONS = new WeakMap<RpcService, ServiceDefinition>();
+
 export interface CallOptions {
   /** Counted from now; a call without it waits as long as its connection lasts. */
   readonly timeoutMs?: number | undefined;
@@ -36,7 +38,7 @@ export interface ConnectionOptions extends ChannelBounds {
  */
 export class RpcClient<Service extends RpcService> {
   readonly address: string;
-  private readonly methods: ServiceDefinition;
+  private readonly service: Service;
   private readonly client: Client;
   private readonly dialling = new Dialling();
   private readonly cluster: ClusterPin;
@@ -49,7 +51,7 @@ export class RpcClient<Service extends RpcService> {
   constructor(service: Service, address: string, options: ConnectionOptions = {}) {
     this.cluster = options.cluster ?? new ClusterPin();
     this.security = options.security ?? this.cluster.security;
-    this.methods = toServiceDefinition(service);
+    this.service = service;
     this.address = address;
     const channel = this.dialling.channelTo(address);
     const security = channelPartsOf(this.security);
@@ -60,12 +62,17 @@ export class RpcClient<Service extends RpcService> {
     });
   }
 
+  /** Whether the connection is established. */
+  get isReady(): boolean {
+    return !this.closed && this.client.getChannel().getConnectivityState(false) === connectivityState.READY;
+  }
+
   async unary<Name extends MethodNames<Service, false, false>>(
     name: Name,
     request: RequestOf<Service, Name>,
     options: CallOptions = {},
   ): Promise<ResponseOf<Service, Name>> {
-    return await this.call(this.method(name), request, options);
+    return await this.call(this.method(this.service, name), request, options);
   }
 
   /** Calls another service of the same server, over this connection. */
@@ -75,7 +82,7 @@ export class RpcClient<Service extends RpcService> {
     request: RequestOf<Other, Name>,
     options: CallOptions = {},
   ): Promise<ResponseOf<Other, Name>> {
-    return await this.call(this.method(name, toServiceDefinition(service)), request, options);
+    return await this.call(this.method(service, name), request, options);
   }
 
   private async call<Request, Response>(
@@ -114,7 +121,17 @@ export class RpcClient<Service extends RpcService> {
     request: RequestOf<Service, Name>,
     options: CallOptions = {},
   ): ClientReadable<ResponseOf<Service, Name>> {
-    const { path, encode, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(name, options);
+    return this.serverStreamOf(this.service, name, request, options);
+  }
+
+  /** Calls another service of the same server, over this connection. */
+  serverStreamOf<Other extends RpcService, Name extends MethodNames<Other, false, true>>(
+    service: Other,
+    name: Name,
+    request: RequestOf<Other, Name>,
+    options: CallOptions = {},
+  ): ClientReadable<ResponseOf<Other, Name>> {
+    const { path, encode, decode, more, parts } = this.stream<ResponseOf<Other, Name>>(service, name, options);
     const surface = this.client.makeServerStreamRequest(path, encode, decode, request, ...more);
     return this.counted(new ClientReadable(surface, parts));
   }
@@ -123,7 +140,7 @@ export class RpcClient<Service extends RpcService> {
     name: Name,
     options: CallOptions = {},
   ): ClientDuplex<RequestOf<Service, Name>, ResponseOf<Service, Name>> {
-    const { path, encode, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(name, options);
+    const { path, encode, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(this.service, name, options);
     const surface = this.client.makeBidiStreamRequest(path, encode, decode, ...more);
     return this.counted(new ClientDuplex(surface, parts));
   }
@@ -178,8 +195,10 @@ export class RpcClient<Service extends RpcService> {
       setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionFarewellMs).unref();
   }
 
-  private method(name: string, methods = this.methods): ServiceDefinition[string] {
+  private method(service: RpcService, name: string): ServiceDefinition[string] {
     this.assertOpen();
+    const methods = DEFINITIONS.get(service) ?? toServiceDefinition(service);
+    DEFINITIONS.set(service, methods);
     return present(methods[name], name);
   }
 
@@ -193,8 +212,8 @@ export class RpcClient<Service extends RpcService> {
   }
 
   /** What a call takes whose responses are a stream. */
-  private stream<Response>(name: string, options: CallOptions) {
-    const { path, requestSerialize: encode, responseDeserialize } = this.method(name);
+  private stream<Response>(service: RpcService, name: string, options: CallOptions) {
+    const { path, requestSerialize: encode, responseDeserialize } = this.method(service, name);
     const { address, cluster } = this;
     const parts = { address, cluster, readAhead: new ReadAhead(), signal: options.signal };
     const decode = parts.readAhead.metered<Response>(responseDeserialize);

@@ -14,6 +14,8 @@ export interface KeepaliveOptions {
 export interface ChannelBounds extends KeepaliveOptions {
   /** What may be on its way from the server, on the whole connection. */
   readonly windowBytes?: number | undefined;
+  /** Whether to send keepalive pings while there is no call. Default: true. */
+  readonly pingsWhenIdle?: boolean | undefined;
 }
 
 /** grpc-js's own defaults for a server are unlimited. */
@@ -33,7 +35,7 @@ export function clientOptions(options: ChannelBounds): ChannelOptions {
     'grpc.initial_reconnect_backoff_ms': LIMITS.reconnectBackoffMs,
     'grpc.min_reconnect_backoff_ms': LIMITS.reconnectBackoffMs,
     'grpc.max_reconnect_backoff_ms': LIMITS.reconnectBackoffMsMax,
-    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.keepalive_permit_without_calls': options.pingsWhenIdle === false ? 0 : 1,
     'grpc-node.flow_control_window': options.windowBytes ?? LIMITS.readWindowBytes,
     'grpc.enable_retries': 0,
     // grpc-js calls a message sent once it lies in this buffer; without it `send` obeys the connection.

@@ -32,7 +32,7 @@ import {
   UNPROTECTED,
   whenExpired,
 } from './server-security.js';
-import { refuseStream, resetStream } from './status.js';
+import { callerGone, refuseStream, resetStream } from './status.js';
 
 const COMPRESSION_HEADER = 'grpc-encoding';
 
@@ -61,6 +61,14 @@ interface Connection {
   isPinged: boolean;
   /** `onConnected` has heard of it. */
   isTold: boolean;
+}
+
+/** Applies the limits of a connection to calls that are carried inside another call. */
+export interface Nesting {
+  /** Counts a call until the returned function is called. Throws TOO_MANY_REQUESTS. */
+  begin(): () => void;
+  /** Runs a step when the event loop has time, because a lost connection can end thousands of calls at once. */
+  paced(step: () => void): void;
 }
 
 interface InboundOptions {
@@ -159,6 +167,26 @@ export class Inbound {
     return this.streamOf(metadata)?.unsent ?? this.budgets.node.unsent;
   }
 
+  /** Throws CANCELLED if the carrying call has ended. */
+  nestingIn(metadata: Metadata): Nesting {
+    const { session, caller } = this.streamOf(metadata) ?? {};
+    const connection = session && this.connections.get(session);
+    if (session === undefined || caller === undefined || connection === undefined) throw callerGone();
+    const begin = (): (() => void) => {
+      if (session.destroyed) throw callerGone();
+      const budgets = connection.budgets.begin(caller);
+      if (budgets === undefined) throw tooManyCalls(caller.principal);
+      const end = (): void => {
+        budgets.ended();
+        if (this.calls.end(session)) this.limit.rested(session);
+      };
+      if (this.calls.begin(session)) return end;
+      end();
+      throw tooManyCalls('this connection');
+    };
+    return { begin, paced: (step) => this.pace.enqueue(session, step) };
+  }
+
   private onSession(session: ServerHttp2Session): void {
     session.setLocalWindowSize(LIMITS.flowControlWindowBytes);
     const budgets = this.budgets.connected(session.socket.remoteAddress ?? '');
@@ -229,8 +257,7 @@ export class Inbound {
     if (method.admits !== 'nodes') this.tellOf(session, connection, caller);
     const budgets = connection.budgets.begin(caller);
     if (budgets === undefined) {
-      const why = `${caller.principal} has as many calls under way at this node as it may: use another one`;
-      refuseStream(stream, new FlotillaError('TOO_MANY_REQUESTS', why));
+      refuseStream(stream, tooManyCalls(caller.principal));
       return;
     }
     const { sentAfterMs } = connection;
@@ -295,4 +322,9 @@ export class Inbound {
       if (error === null) connection.sentAfterMs = nowMs;
     });
   }
+}
+
+function tooManyCalls(who: string): FlotillaError {
+  const message = `${who} has as many calls under way at this node as it may: use another one`;
+  return new FlotillaError('TOO_MANY_REQUESTS', message);
 }

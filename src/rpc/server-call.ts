@@ -1,5 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { constants } from 'node:http2';
+import type { Writable } from 'node:stream';
 import type {
   handleBidiStreamingCall,
   handleServerStreamingCall,
@@ -11,11 +12,11 @@ import type {
 } from '@grpc/grpc-js';
 import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY } from '../base/index.js';
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
-import type { Inbound } from './inbound.js';
+import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
 import type { OnAnswered } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
-import { callerGone, metadataOf, statusFromError, textOf } from './status.js';
+import { callerGone, metadataOf, publicError, statusFromError, textOf } from './status.js';
 
 /** What a handler knows of the call it answers. */
 export interface CallContext {
@@ -57,6 +58,14 @@ export interface DuplexStream<Request, Response> extends ServerStream<Response> 
   receive(onMessage: OnMessage<Request>): Promise<void>;
 }
 
+/** Lets a duplex call carry other calls, with the limits and audit records that they would have on their own. */
+export interface NestedCalls<Response> extends Nesting {
+  /** Replaces the stream's `send`, and counts against the memory budget for unsent responses. */
+  readonly responses: ResponseStream<Response>;
+  /** Logs the failure of a nested call. Returns the error to send to the caller. */
+  failed(method: string, request: unknown, error: unknown): FlotillaError;
+}
+
 /** What all kinds of calls of grpc-js have. */
 type SurfaceCall = EventEmitter &
   Pick<ServerUnaryCall<unknown, unknown>, 'cancelled' | 'metadata' | 'getPath' | 'getPeer' | 'sendMetadata'>;
@@ -67,7 +76,11 @@ type ServerStreamHandler<Request, Response> = (
   stream: ResponseStream<Response>,
   call: CallContext,
 ) => Promise<void>;
-type DuplexHandler<Request, Response> = (stream: DuplexStream<Request, Response>, call: CallContext) => Promise<void>;
+type DuplexHandler<Request, Response> = (
+  stream: DuplexStream<Request, Response>,
+  call: CallContext,
+  nested: () => NestedCalls<Response>,
+) => Promise<void>;
 
 type HandlerOf<Method, Request, Response> = Method extends { readonly responseStream: false }
   ? UnaryHandler<Request, Response>
@@ -231,20 +244,38 @@ async function withRequest<Result>(
 function serverStreamCall(handler: AnyHandler, support: CallSupport): handleServerStreamingCall<Buffer, unknown> {
   return (surface) => {
     const call = new Call(surface, support);
-    const responses = new ResponseSender<unknown>({
-      encode: support.encode,
-      unsent: support.inbound.unsentOf(surface.metadata),
-      sink: surface,
-      signal: () => call.signal,
-      // A caller reads this code as RESOURCE_EXHAUSTED; grpc-js has no way to end a call whose answer can't leave.
-      reset: () => support.inbound.streamOf(surface.metadata)?.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
-    });
-    call.onGone((error) => responses.break(error));
-    // Emitted after every end: a call that was answered may still have something that its connection has not taken.
-    surface.once('cancelled', () => responses.release());
+    const responses = budgetedResponses(call, surface, support);
     void settle(call, surface, responses.outgoing, () =>
       withRequest(call, surface, support, (request) => handler(request, responses, call)),
     );
+  };
+}
+
+function budgetedResponses(call: Call, surface: SurfaceCall & Writable, support: CallSupport): ResponseSender<unknown> {
+  const responses = new ResponseSender<unknown>({
+    encode: support.encode,
+    unsent: support.inbound.unsentOf(surface.metadata),
+    sink: surface,
+    signal: () => call.signal,
+    // A caller reads this code as RESOURCE_EXHAUSTED; grpc-js has no way to end a call whose answer can't leave.
+    reset: () => support.inbound.streamOf(surface.metadata)?.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
+  });
+  call.onGone((error) => responses.break(error));
+  // Emitted after every end: a call that was answered may still have something that its connection has not taken.
+  surface.once('cancelled', () => responses.release());
+  return responses;
+}
+
+function nestedCalls(call: Call, surface: SurfaceCall & Writable, support: CallSupport): NestedCalls<unknown> {
+  return {
+    ...support.inbound.nestingIn(surface.metadata),
+    responses: budgetedResponses(call, surface, support),
+    failed: (method, request, error) => {
+      if (!(error instanceof FlotillaError)) support.onInternalError(error, method);
+      const failure = publicError(error);
+      support.onAnswered?.(method, call, failure.code, request);
+      return failure;
+    },
   };
 }
 
@@ -262,7 +293,7 @@ function duplexCall(handler: AnyHandler, support: CallSupport): handleBidiStream
         return receiveAll(surface, () => inbound?.turn()?.then(next) ?? next(), onBroken);
       },
     };
-    void settle(call, surface, outgoing, () => handler(stream, call));
+    void settle(call, surface, outgoing, () => handler(stream, call, () => nestedCalls(call, surface, support)));
   };
 }
 

@@ -15,10 +15,19 @@ export function callerGone(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the caller went away');
 }
 
-/** The status that a failed handler answers with. What is none of our errors tells nothing of the inside. */
+/** The error to show to a caller. Unexpected errors reveal no details. */
+export function publicError(error: unknown): FlotillaError {
+  return error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', "internal error; see the node's log");
+}
+
+/** Whether a call failed because the server does not have its method. */
+export function isUnknownMethod({ cause }: FlotillaError): boolean {
+  return Reflect.get(new Object(cause), 'code') === GrpcStatus.UNIMPLEMENTED;
+}
+
+/** The status that a failed handler answers with. */
 export function statusFromError(error: unknown): StatusObject {
-  const { code, message, leader, retryAfterMs } =
-    error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', "internal error; see the node's log");
+  const { code, message, leader, retryAfterMs } = publicError(error);
   const metadata = metadataOf({ [CODE_TRAILER]: code });
   if (leader !== undefined && /^[\x21-\x7e]+$/.test(leader)) metadata.set(LEADER_TRAILER, leader);
   if (retryAfterMs !== undefined) metadata.set(RETRY_TRAILER, String(retryAfterMs));
@@ -131,6 +140,7 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
   const told = textOf(metadata, CODE_TRAILER);
   if (told !== undefined && isErrorCode(told))
     return new FlotillaError(told, details, {
+      cause: failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
       leader: textOf(metadata, LEADER_TRAILER),
       retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined,
     });

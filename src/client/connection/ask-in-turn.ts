@@ -1,7 +1,7 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { type MethodNames, type RequestOf, type ResponseOf, RpcClient, type RpcService } from '../../rpc/index.js';
+import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
-import { type AttemptOptions, Attempts, type ClientContext, KEEPALIVE } from './attempts.js';
+import { type AttemptOptions, Attempts, type ClientContext } from './attempts.js';
 import { type CallOptions, linkSignals, signalOf } from './signals.js';
 
 export interface AskOptions extends AttemptOptions {
@@ -24,26 +24,21 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
   request: RequestOf<Service, Name>,
   options: AskOptions = {},
 ): Promise<ResponseOf<Service, Name>> {
-  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, goesOn } = options;
-  const { signal, release } = linkSignals([context.closing, options.signal]);
-  try {
-    const attempts = new Attempts(context, { isRead, signal });
-    const beginMs = performance.now();
-    for (;;) {
-      try {
-        if (!isRead) await requireAnswer(context, attempts, signal);
-        const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), attemptMs);
-        const call = { timeoutMs, signal };
-        const response = await askOnce(context, attempts.address, service, name, request, call);
-        attempts.contact();
-        return response;
-      } catch (error) {
-        const failure = toFlotillaError(error);
-        await attempts.failed(failure, { goesOn: goesOn?.(failure, performance.now() - beginMs) === true });
-      }
+  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, goesOn, signal } = options;
+  const attempts = new Attempts(context, { isRead, signal });
+  const beginMs = performance.now();
+  for (;;) {
+    try {
+      if (!isRead) await requireAnswer(context, attempts, signal);
+      const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), attemptMs);
+      const call = { timeoutMs, signal };
+      const response = await askOnce(context, attempts.address, service, name, request, call);
+      attempts.contact();
+      return response;
+    } catch (error) {
+      const failure = toFlotillaError(error);
+      await attempts.failed(failure, { goesOn: goesOn?.(failure, performance.now() - beginMs) === true });
     }
-  } finally {
-    release();
   }
 }
 
@@ -51,7 +46,11 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
  * A change that was sent to a node which is silent could neither be given up nor asked for elsewhere: so it goes to one
  * that has just answered.
  */
-async function requireAnswer(context: ClientContext, attempts: Attempts, signal: AbortSignal): Promise<void> {
+async function requireAnswer(
+  context: ClientContext,
+  attempts: Attempts,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   const { address } = attempts;
   const timeoutMs = attempts.overdueMs();
   try {
@@ -66,18 +65,23 @@ async function requireAnswer(context: ClientContext, attempts: Attempts, signal:
   attempts.contact();
 }
 
-async function askOnce<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
-  { cluster }: ClientContext,
+/** Makes one attempt, over a pooled connection. */
+export async function askOnce<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
+  { pool, closing }: ClientContext,
   address: string,
   service: Service,
   name: Name,
   request: RequestOf<Service, Name>,
-  call: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  call: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<ResponseOf<Service, Name>> {
-  const client = new RpcClient(service, address, { ...KEEPALIVE, cluster });
+  const connection = pool.connection(address, 'calls');
+  const { signal, release } = linkSignals([closing, call.signal]);
   try {
-    return await client.unary(name, request, call);
+    return await connection.unaryOf(service, name, request, { timeoutMs: call.timeoutMs, signal });
+  } catch (error) {
+    pool.dropIfBroken(connection);
+    throw error;
   } finally {
-    client.close();
+    release();
   }
 }

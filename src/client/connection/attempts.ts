@@ -1,17 +1,18 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
 import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
 import { AnswerTimeout } from './answer-timeout.js';
+import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
-import { requireUnstopped } from './signals.js';
+import { pause, requireUnstopped } from './signals.js';
 
 /** What all calls of a client share. */
 export interface ClientContext {
   readonly hosts: Hosts;
   /** The cluster that was met first: another one is refused. */
   readonly cluster: ClusterPin;
+  readonly pool: ConnectionPool;
   readonly stream: string;
   readonly incarnation: IncarnationPin;
   readonly followLeader: boolean;
@@ -25,17 +26,13 @@ export interface ClientContext {
   readonly onConnected: (address: string) => void;
 }
 
-/** How soon a node that is paused, or no longer connected, is noticed. */
-export const KEEPALIVE = {
-  keepaliveTimeMs: LIMITS.clientKeepaliveTimeMs,
-  keepaliveTimeoutMs: LIMITS.clientKeepaliveTimeoutMs,
-} as const;
-
 export interface AttemptOptions {
   /** The call has no effect: it is made again also where it is not known what became of it. */
   readonly isRead?: boolean;
   /** Ends the call, beside the client's closing. */
   readonly signal?: AbortSignal | undefined;
+  /** Also ends the call: aborted when the application leaves an iteration. */
+  readonly stop?: AbortSignal | undefined;
 }
 
 /** What a call makes of a failure where the table of errors does not say it. */
@@ -141,6 +138,7 @@ export class Attempts {
   throwIfStopped(): void {
     if (this.context.closing.aborted) throw clientClosed();
     requireUnstopped(this.options.signal);
+    requireUnstopped(this.options.stop);
   }
 
   /** After a failed attempt: waits, and chooses the next node. Throws where the failure is final. */
@@ -149,7 +147,7 @@ export class Attempts {
     { goesOn = false, isEndless = false, mayIdle = false }: Leniency = {},
   ): Promise<void> {
     const { hosts, closing } = this.context;
-    const { isRead = false, signal = closing } = this.options;
+    const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
     // Another host may be of the right cluster, or of a version that knows the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
@@ -168,9 +166,8 @@ export class Attempts {
       throw this.final(isSilence(this.reason) ? unreachableError(hosts, this.reason) : this.reason);
     // Each node has a rate limit of its own: it is not got round by asking the next one.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
-    await sleep(Math.max(retryAfterMs, this.backOff.nextMs()), undefined, { signal }).catch(() =>
-      this.throwIfStopped(),
-    );
+    await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
+    this.throwIfStopped();
     this.askedMs = performance.now();
   }
 

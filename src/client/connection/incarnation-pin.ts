@@ -6,13 +6,21 @@
 export class IncarnationPin {
   /** Empty: none was met yet. */
   first = '';
+  /** The highest event id acknowledged to this client, or empty. Ids sort as strings. */
+  lastAcknowledgedId = '';
 
   meet(incarnation: string): void {
     this.first ||= incarnation;
   }
 
+  acknowledged({ incarnation, lastId }: { readonly incarnation: string; readonly lastId: string }): void {
+    this.meet(incarnation);
+    if (lastId > this.lastAcknowledgedId) this.lastAcknowledgedId = lastId;
+  }
+
   /** The client itself has deleted the stream. */
   forget(): void {
     this.first = '';
+    this.lastAcknowledgedId = '';
   }
 }

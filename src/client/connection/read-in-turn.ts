@@ -1,14 +1,6 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { type MethodNames, type RequestOf, type ResponseOf, RpcClient, type RpcService } from '../../rpc/index.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { Attempts, type ClientContext, type Leniency } from './attempts.js';
-import { keepLearning } from './learned-members.js';
-import { linkSignals } from './signals.js';
-
-/** A read may have nothing to tell for long: that its node is paused, or not connected any more, shows only so. */
-const KEEPALIVE = {
-  keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
-  keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
-} as const;
+import type { ReadAttempt, Responses } from './read-transports.js';
 
 /**
  * So many times as long as other answers the begin of a read may take: its node may wait for the next leader, which is
@@ -18,19 +10,15 @@ const KEEPALIVE = {
 const BEGINS_WITHIN = 1.65;
 
 /** What is read over as many connections as it takes. It knows how far it has come, and asks for what is left. */
-export interface ResumableRead<Service extends RpcService, Name extends MethodNames<Service, false, true>, Item> {
-  readonly service: Service;
-  readonly method: Name;
-  /** The first response comes at once; else only the headers do. Where they don't, another node is asked. */
-  readonly beginsAtOnce?: boolean;
+export interface ResumableRead<Response, Item> {
   /** There is nothing more to read. */
   readonly complete: boolean;
   /** Asks for what is still to come. */
-  request(): RequestOf<Service, Name>;
+  open(attempt: ReadAttempt): Responses<Response>;
   /** Ends the read with CANCELLED. */
   readonly signal: AbortSignal | undefined;
   /** Undefined where there is nothing to hand out. Throws where the node can't go on from here. */
-  take(response: ResponseOf<Service, Name>, address: string): Item | undefined;
+  take(response: Response, address: string): Item | undefined;
   /** The node has ended the stream by itself. */
   ended?(): void;
   /** `at once`: it asks for something else now. */
@@ -52,91 +40,49 @@ export class CallbackFailure {
  * Reads a stream at one node after another. The caller's pull is what drives it: when it stops, flow control stops the
  * node. Ends with CANCELLED when the client is closed, or the read's signal or `stop` is aborted.
  */
-export async function* readInTurn<Service extends RpcService, Name extends MethodNames<Service, false, true>, Item>(
+export async function* readInTurn<Response, Item>(
   context: ClientContext,
-  begin: () => ResumableRead<Service, Name, Item>,
+  begin: () => ResumableRead<Response, Item>,
   stop?: AbortSignal,
 ): AsyncGenerator<Item, void, undefined> {
   const read = begin();
-  const { signal, release } = linkSignals([context.closing, read.signal, stop]);
-  try {
-    const attempts = new Attempts(context, { isRead: true, signal });
-    /** The node that has just had the time for an election. */
-    let waitedAt: string | undefined;
-    while (!read.complete) {
-      attempts.throwIfStopped();
-      const client = new RpcClient(read.service, attempts.address, { ...KEEPALIVE, cluster: context.cluster });
-      const call = client.serverStream(read.method, read.request(), { signal });
-      keepLearning(context, client, call);
-      let isLetIn = false;
-      let failure: FlotillaError;
-      let overdue: NodeJS.Timeout | undefined;
-      let hasBegun = false;
-      const begun = (): void => {
-        hasBegun = true;
-        clearTimeout(overdue);
-      };
-      if (read.beginsAtOnce !== true) call.onHeaders(begun);
-      try {
-        await connected(client, call, attempts.overdueMs());
-        const times = waitedAt !== undefined && waitedAt !== client.address ? 1 : BEGINS_WITHIN;
-        if (!hasBegun) overdue = cancelIn(attempts.overdueMs(times), call, client.address);
-        for await (const response of call) {
-          if (!hasBegun) begun();
-          const item = read.take(response, client.address);
-          if (!isLetIn) attempts.contact();
-          isLetIn = true;
-          if (item !== undefined) {
-            yield item;
-            // Only now: the time that the application takes is not the node's.
-            attempts.progress();
-            attempts.throwIfStopped();
-          }
-          if (read.complete) return;
+  const signals = [read.signal, stop];
+  const attempts = new Attempts(context, { isRead: true, signal: read.signal, stop });
+  /** The node that has just had the time for an election. */
+  let waitedAt: string | undefined;
+  while (!read.complete) {
+    attempts.throwIfStopped();
+    const { address } = attempts;
+    const beginTimeoutMs = attempts.overdueMs(waitedAt !== undefined && waitedAt !== address ? 1 : BEGINS_WITHIN);
+    const responses = read.open({ context, address, connectTimeoutMs: attempts.overdueMs(), beginTimeoutMs, signals });
+    let isAccepted = false;
+    let failure: FlotillaError | undefined;
+    try {
+      for (let response = await responses.next(); response !== undefined; response = await responses.next()) {
+        const item = read.take(response, address);
+        if (!isAccepted) attempts.contact();
+        isAccepted = true;
+        if (item !== undefined) {
+          yield item;
+          // Only now: the time that the application takes is not the node's.
+          attempts.progress();
         }
-        read.ended?.();
-        failure = new FlotillaError('UNREACHABLE', `${client.address} ended the read`);
-      } catch (error) {
-        if (error instanceof CallbackFailure) throw error.cause;
-        failure = toFlotillaError(error);
-      } finally {
-        clearTimeout(overdue);
-        call.cancel();
-        client.close();
+        attempts.throwIfStopped();
+        if (read.complete) return;
       }
-      if (read.complete) return;
-      waitedAt = waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? client.address : undefined;
-      const leniency = read.afterFailure?.(failure);
-      if (leniency === 'at once') continue;
-      await attempts.failed(failure, leniency);
-      read.onReconnect?.(failure);
+      read.ended?.();
+    } catch (error) {
+      if (error instanceof CallbackFailure) throw error.cause;
+      failure = toFlotillaError(error);
+    } finally {
+      responses.close();
     }
-  } finally {
-    release();
+    if (read.complete) return;
+    failure ??= new FlotillaError('UNREACHABLE', `${address} ended the read`);
+    waitedAt = waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? address : undefined;
+    const leniency = read.afterFailure?.(failure);
+    if (leniency === 'at once') continue;
+    await attempts.failed(failure, leniency);
+    read.onReconnect?.(failure);
   }
-}
-
-/**
- * Resolves when the connection of a call stands. Rejects with the call's own failure, which comes at once where nothing
- * listens there, or with UNREACHABLE when an attempt takes too long.
- */
-export async function connected(
-  client: { waitForReady(timeoutMs: number): Promise<void> },
-  call: { readonly ended: Promise<FlotillaError | undefined> },
-  timeoutMs: number,
-): Promise<void> {
-  const failed = call.ended.then((error) => {
-    if (error !== undefined) throw error;
-  });
-  const ready = client.waitForReady(timeoutMs);
-  // Whichever loses the race may reject later: that is no news any more.
-  failed.catch(() => undefined);
-  ready.catch(() => undefined);
-  await Promise.race([failed, ready]);
-}
-
-/** Gives a call up whose node has taken it, and says nothing. */
-function cancelIn(timeoutMs: number, call: { cancel(failure: FlotillaError): void }, address: string): NodeJS.Timeout {
-  const silent = new FlotillaError('DEADLINE_EXCEEDED', `${address} has not answered within ${timeoutMs} ms`);
-  return setTimeout(() => call.cancel(silent), timeoutMs);
 }

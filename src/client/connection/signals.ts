@@ -1,7 +1,9 @@
 import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../base/index.js';
 import { cancelWith } from '../../rpc/index.js';
 import { checkOptions } from '../arguments.js';
+import type { MultiplexedCall } from './multiplexed-call.js';
 
 /** What every call takes. */
 export interface CallOptions {
@@ -69,4 +71,24 @@ export function linkSignals(signals: readonly (AbortSignal | undefined)[]): {
   }
   if (signals.some((signal) => signal?.aborted === true)) abort();
   return { signal: linked.signal, release };
+}
+
+/** Waits for `ms`, or until one of the signals is aborted. Never rejects. */
+export async function pause(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
+  const { signal, release } = linkSignals(signals);
+  await sleep(ms, undefined, { signal }).catch(() => undefined);
+  release();
+}
+
+/** Cancels a call when one of the signals is aborted, which none may be yet. Cheaper than linking them. */
+export function cancelOnAbort(call: MultiplexedCall, signals: readonly (AbortSignal | undefined)[]): void {
+  const cancel = (): void => call.cancel(new FlotillaError('CANCELLED', STOPPED));
+  for (const signal of signals) {
+    if (signal === undefined) continue;
+    setMaxListeners(0, signal);
+    signal.addEventListener('abort', cancel);
+  }
+  call.onEnd = () => {
+    for (const signal of signals) signal?.removeEventListener('abort', cancel);
+  };
 }

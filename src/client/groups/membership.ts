@@ -3,9 +3,10 @@ import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
-import { type ClientContext, KEEPALIVE } from '../connection/attempts.js';
-import { keepLearning } from '../connection/learned-members.js';
-import { connected } from '../connection/read-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { connected } from '../connection/connected.js';
+import { KEEPALIVE } from '../connection/connection-pool.js';
+import { keepLearning } from '../connection/member-discovery.js';
 import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { Receipt } from '../produce/receipt.js';
@@ -131,6 +132,7 @@ export class Membership implements Answers {
       conditions: conditionsToProto(options === undefined ? [] : conditionsOf(options)),
     });
     if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node answered without a receipt');
+    this.context.incarnation.acknowledged(receipt);
     return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
   }
 

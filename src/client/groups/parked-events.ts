@@ -4,6 +4,7 @@ import { checkOptions } from '../arguments.js';
 import { askInTurn } from '../connection/ask-in-turn.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
+import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
@@ -64,9 +65,7 @@ export async function unpark(
 }
 
 /** Goes on behind the last one with another node where one fails. */
-class ParkedRead implements ResumableRead<typeof GROUP, 'listParked', readonly proto.ParkedEvent[]> {
-  readonly service = GROUP;
-  readonly method = 'listParked';
+class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly proto.ParkedEvent[]> {
   readonly signal: AbortSignal | undefined;
   complete = false;
   private rest: proto.ListParkedRequest;
@@ -75,6 +74,10 @@ class ParkedRead implements ResumableRead<typeof GROUP, 'listParked', readonly p
     checkOptions(options, { signal: 'signal' });
     this.signal = options.signal;
     this.rest = { stream, group, ...selectionOf(options), afterCopyId: '' };
+  }
+
+  open(attempt: ReadAttempt): Responses<proto.ListParkedResponse> {
+    return plainResponses(attempt, GROUP, 'listParked', this.request());
   }
 
   request(): proto.ListParkedRequest {

@@ -23,6 +23,8 @@ interface ConditionalCall {
 export class JointConditions {
   private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];
   private readonly appended = new Set<string>();
+  /** The paths above those namespaces, each with its trailing slash. */
+  private readonly appendedBelow = new Set<string>();
   private isClosed = false;
 
   /** Of calls that were admitted in this order; some of them may have been left out since. */
@@ -37,13 +39,14 @@ export class JointConditions {
     if (this.isClosed || this.joint.length + conditions.length > LIMITS.appendConditions) return false;
     const areIndependent = conditions.every(({ globs }) => globs.every(this.isIndependent));
     const mayShare =
-      areIndependent && events.some(({ namespace }) => conditions.some(({ globs }) => globs.includes(namespace)));
+      areIndependent &&
+      events.some(({ namespace }) => conditions.some(({ globs }) => globs.some((glob) => selects(glob, namespace))));
     if (!mayShare) {
       this.isClosed = true;
       return this.joint.length === 0;
     }
     this.add(conditions);
-    for (const { namespace } of events) this.appended.add(namespace);
+    for (const { namespace } of events) this.noteAppended(namespace);
     return true;
   }
 
@@ -58,7 +61,32 @@ export class JointConditions {
     }
   }
 
-  /** A pattern might match anything, and an event that breaks a schema is moved into a namespace of the system. */
-  private readonly isIndependent = (glob: string): boolean =>
-    isLiteralGlob(glob) && !isSystemNamespace(glob) && !this.appended.has(glob);
+  private noteAppended(namespace: string): void {
+    this.appended.add(namespace);
+    for (let slash = namespace.indexOf('/', 1); slash !== -1; slash = namespace.indexOf('/', slash + 1))
+      this.appendedBelow.add(namespace.slice(0, slash + 1));
+  }
+
+  /**
+   * Whether the glob is a name or a subtree that no earlier call appends to. System namespaces never qualify, because
+   * the node moves an event there if it violates a schema.
+   */
+  private readonly isIndependent = (glob: string): boolean => {
+    if (isSystemNamespace(glob)) return false;
+    if (isLiteralGlob(glob)) return !this.appended.has(glob);
+    const path = subtreeOf(glob);
+    return path !== undefined && !this.appendedBelow.has(path);
+  };
+}
+
+/** The path of a glob such as `/a/b/**`, with its trailing slash; undefined for other globs. */
+function subtreeOf(glob: string): string | undefined {
+  return /^[^*?[]+\/\*\*$/.test(glob) ? glob.slice(0, -2) : undefined;
+}
+
+function selects(glob: string, namespace: string): boolean {
+  const path = subtreeOf(glob);
+  if (path === undefined) return glob === namespace;
+  // Wildcards do not match a component that starts with a dot.
+  return namespace.startsWith(path) && !namespace.includes('/.', path.length - 1);
 }

@@ -1,8 +1,9 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, failureFromProto, proto } from '../../wire/index.js';
-import { type ClientContext, KEEPALIVE } from '../connection/attempts.js';
-import { connected } from '../connection/read-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { connected } from '../connection/connected.js';
+import { KEEPALIVE } from '../connection/connection-pool.js';
 import type { Batch } from './batch.js';
 
 /** One produce stream to one node; of no use once `onEnd` was called. */
@@ -121,7 +122,7 @@ export class RpcProduceLink implements ProduceLink {
   private onResponse({ requestId, outcome }: proto.ProduceResponse): void {
     switch (outcome?.$case) {
       case 'receipt':
-        this.pin.meet(outcome.value.incarnation);
+        this.pin.acknowledged(outcome.value);
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':

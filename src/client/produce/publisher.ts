@@ -1,7 +1,8 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { RpcClient } from '../../rpc/index.js';
 import { packBody, proto } from '../../wire/index.js';
-import { Attempts, type ClientContext, KEEPALIVE } from '../connection/attempts.js';
+import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { KEEPALIVE } from '../connection/connection-pool.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
 

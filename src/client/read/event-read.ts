@@ -1,103 +1,17 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { checkChannelName, parseEventId } from '../../event/index.js';
-import { eventFromProto, nonDurableFromProto, proto } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
+import { FlotillaError } from '../../base/index.js';
+import { parseEventId } from '../../event/index.js';
+import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
 import type { ClientContext, Leniency } from '../connection/attempts.js';
 import { CallbackFailure, type ResumableRead } from '../connection/read-in-turn.js';
-import { countOf, idOf, timeOf } from './bounds.js';
+import { eventResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
-import { type FilterOptions, filterOf } from './filter-options.js';
-
-/** What to read of a stream, and how. */
-export interface ReadOptions extends FilterOptions {
-  /** The name of a channel, whose filter counts: then there is no other. Once it is deleted, the read ends. */
-  readonly channel?: string | undefined;
-  /** Begin with the first event after this id (25 digits, or `counter.actor`); without it from the start. */
-  readonly startAfter?: string | undefined;
-  /** Begin with this event itself; in place of `startAfter`. */
-  readonly startAt?: string | undefined;
-  /** End before this event, or … */
-  readonly endBefore?: string | undefined;
-  /** … with it; in place of `endBefore`. Neither in a tail. */
-  readonly endAt?: string | undefined;
-  /**
-   * Only events appended at this time or later (UTC milliseconds, or a Date), by log time: the latest timestamp of an
-   * event and all before it. It never goes back, as timestamps may when another node begins to lead; so what is `since`
-   * a time and what is `until` it is everything, and nothing is both.
-   */
-  readonly since?: number | Date | undefined;
-  /** Only events appended earlier than this. Not in a tail. */
-  readonly until?: number | Date | undefined;
-  /** Newest first; bounds mean the same, `limit` the newest so many. Not in a tail. */
-  readonly backwards?: boolean | undefined;
-  /** End after so many events; none or 0: no limit. */
-  readonly limit?: number | undefined;
-  /**
-   * Begin with the last so many of the selected events; in a tail, go on from there. None or 0: begin with the first.
-   */
-  readonly last?: number | undefined;
-  /** Only in a tail: begin after the end of the stream, with what comes from now on. */
-  readonly fromNow?: boolean | undefined;
-  /**
-   * In a tail: also events that are not stored, as they come, from `onCaughtUp` on. Their `id` is empty, and they count
-   * neither for `limit` nor as a position to go on from.
-   */
-  readonly nonDurable?: boolean | undefined;
-  /** So many events that are not stored were dropped, because they were not taken soon enough. */
-  readonly onDropped?: ((count: number) => void) | undefined;
-  /** Go on with new events instead of ending where the stream ended when the read began. */
-  readonly tail?: boolean | undefined;
-  /**
-   * How sure the end must be. Without it: confirmed with a majority where that can be had; `onStarted` tells.
-   * `confirmed`: else the read fails with NO_LEADER. `local`: what the node at hand knows to be committed.
-   */
-  readonly consistency?: 'confirmed' | 'local' | undefined;
-  /** What the read stands on; once, before the first event. */
-  readonly onStarted?: ((started: ReadStarted) => void) | undefined;
-  /** Only in a tail: everything there was at its start has been delivered. Called again after each `onReconnect`. */
-  readonly onCaughtUp?: (() => void) | undefined;
-  /** The connection was lost, or its node refused; the read goes on elsewhere. */
-  readonly onReconnect?: ((cause: FlotillaError) => void) | undefined;
-  /** Ends the read with CANCELLED. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** Those that are checked for nothing but their type; the others say more of what is wrong. */
-const OPTIONS = {
-  channel: 'string',
-  ignoreCase: 'boolean',
-  startAfter: 'string',
-  startAt: 'string',
-  endBefore: 'string',
-  endAt: 'string',
-  backwards: 'boolean',
-  fromNow: 'boolean',
-  nonDurable: 'boolean',
-  onDropped: 'function',
-  tail: 'boolean',
-  onStarted: 'function',
-  onCaughtUp: 'function',
-  onReconnect: 'function',
-  signal: 'signal',
-} as const;
-
-export interface ReadStarted {
-  /** Whether a majority confirmed the end. */
-  readonly confirmed: boolean;
-  /** Id of the last event there was when the read began; undefined for an empty stream. */
-  readonly endId: string | undefined;
-  /** The stream's incarnation. */
-  readonly incarnation: string;
-}
+import { type ReadOptions, requestOf } from './read-options.js';
 
 /**
  * How far a read has come. It survives the connections: each further one asks for what comes after the last event that
  * was handed out, and whatever a node sends beyond what was asked for is left out, so nothing comes twice.
  */
-export class EventRead implements ResumableRead<typeof proto.EventServiceDefinition, 'read', Event[]> {
-  readonly service = proto.EventServiceDefinition;
-  readonly method = 'read';
-  readonly beginsAtOnce = true;
+export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   readonly onReconnect: ReadOptions['onReconnect'];
   readonly signal: AbortSignal | undefined;
   private readonly options: ReadOptions;
@@ -121,14 +35,17 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   private readonly floor: number;
   /** It is not kept any more, so that a node can't be asked for it. */
   private isFloorRemoved = false;
+  /** The end that the current node reported. */
+  private attemptEndId = '';
+  /** A tail with `latest` has delivered the current state, and needs every event from now on. */
+  private hasCurrentState = false;
 
   constructor({ stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>, options: ReadOptions) {
-    checkOptions(options, OPTIONS);
+    const asked = requestOf(stream, options);
     this.options = options;
     this.onReconnect = options.onReconnect;
     this.signal = options.signal;
     this.pin = incarnation;
-    const asked = requestOf(stream, options);
     const namesEvents = [asked.startAfter, asked.startAt, asked.endBefore, asked.endAt].some((id) => id !== '');
     this.asked = namesEvents ? { ...asked, incarnation: incarnation.first } : asked;
     const { backwards, startAfter, startAt, limit } = this.asked;
@@ -142,17 +59,25 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
     return this.endReached || this.remaining === 0;
   }
 
+  open(attempt: ReadAttempt): Responses<proto.ReadResponse> {
+    return eventResponses(attempt, this.request());
+  }
+
   /** What was asked for, moved to behind what was handed out. */
   request(): proto.ReadRequest {
     const { asked, lastId, endId, incarnation } = this;
+    if (!this.hasStarted) return asked;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
-    const request = { ...asked, limit, incarnation: incarnation || asked.incarnation };
+    const request = { ...asked, limit, incarnation, latest: asked.latest && !this.hasCurrentState };
+    // With a later end, a namespace that has changed since would be missing from the result.
+    if (request.latest && !asked.tail) request.endAt ||= endId;
     this.isBounded = this.lacksLast;
     if (this.isFloorRemoved) Object.assign(request, { startAfter: '', startAt: '' });
-    if (lastId !== '' && asked.backwards) return { ...request, endBefore: lastId, endAt: '' };
+    if (lastId !== '' && asked.backwards)
+      return { ...request, endBefore: lastId, endAt: asked.latest ? request.endAt : '' };
     if (lastId !== '') return { ...request, startAfter: lastId, startAt: '', last: 0, fromNow: false };
     // The stream was empty, so everything in it is new.
-    if (asked.tail && this.hasStarted && endId === '') return { ...request, last: 0, fromNow: false };
+    if (asked.tail && endId === '') return { ...request, last: 0, fromNow: false };
     if (this.isBounded) return { ...request, endAt: endId, tail: false, nonDurable: false };
     // What is counted from the end is counted from the one that was told of, also at a node that knows of more by now.
     const isFromTheEnd = (asked.backwards || asked.last > 0) && asked.endBefore === '' && asked.endAt === '';
@@ -167,6 +92,7 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
         return undefined;
       case 'caughtUp':
         if (this.lacksLast) this.lastId = this.endId;
+        if (this.asked.latest && !this.hasCurrentState) this.skipSuperseded();
         callBack(() => this.options.onCaughtUp?.());
         return undefined;
       case 'checkpointId':
@@ -198,8 +124,18 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
     return this.asked.tail && this.asked.last > 0 && this.lastId === '' && this.endId !== '';
   }
 
+  /** Moves the position past the older events that `latest` left out, so that a resumed tail does not return them. */
+  private skipSuperseded(): void {
+    this.hasCurrentState = true;
+    const end = counterOf(this.attemptEndId);
+    if (end <= (this.lastCounter ?? counterOf(this.asked.startAt) - 1)) return;
+    this.lastCounter = end;
+    this.lastId = this.attemptEndId;
+  }
+
   private started(started: proto.ReadStarted, address: string): void {
-    const end = started.endId === '' ? 0 : parseEventId(started.endId, 'started.end_id').counter;
+    this.attemptEndId = started.endId;
+    const end = counterOf(started.endId);
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;
       this.pin.meet(started.incarnation);
@@ -270,10 +206,9 @@ export class EventRead implements ResumableRead<typeof proto.EventServiceDefinit
   }
 }
 
-const CONSISTENCIES = {
-  confirmed: proto.Consistency.CONFIRMED,
-  local: proto.Consistency.LOCAL,
-} as const;
+function counterOf(id: string): number {
+  return id === '' ? 0 : parseEventId(id, 'id').counter;
+}
 
 /** Throws a CallbackFailure where the callback throws. */
 function callBack(callback: () => void): void {
@@ -282,37 +217,4 @@ function callBack(callback: () => void): void {
   } catch (error) {
     throw new CallbackFailure(error);
   }
-}
-
-/** Throws INVALID_ARGUMENT, which names the option. What goes together with what is for the node to say. */
-function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
-  const { consistency, channel } = options;
-  if (consistency !== undefined && !Object.hasOwn(CONSISTENCIES, consistency)) {
-    throw invalidArgument(`consistency: ${String(consistency)} is not known; write "confirmed" or "local"`);
-  }
-  if (channel !== undefined) checkChannelName(channel, 'channel');
-  // In the protocol 0 is no bound; before 1 there is as little as before 0.
-  const until = timeOf(options.until, 'until');
-  return {
-    stream,
-    glob: '',
-    filter: filterOf(options),
-    channel: channel ?? '',
-    startAfter: idOf(options.startAfter, 'startAfter'),
-    startAt: idOf(options.startAt, 'startAt'),
-    endBefore: idOf(options.endBefore, 'endBefore'),
-    endAt: idOf(options.endAt, 'endAt'),
-    sinceMs: timeOf(options.since, 'since') ?? 0,
-    untilMs: until === undefined ? 0 : Math.max(1, until),
-    backwards: options.backwards === true,
-    limit: countOf(options.limit, 'limit'),
-    last: countOf(options.last, 'last'),
-    tail: options.tail === true,
-    fromNow: options.fromNow === true,
-    nonDurable: options.nonDurable === true,
-    consistency: consistency === undefined ? proto.Consistency.UNSPECIFIED : CONSISTENCIES[consistency],
-    checkpoints: options.tail === true,
-    packed: true,
-    incarnation: '',
-  };
 }

@@ -104,7 +104,8 @@ export class Event {
 
   /** Data parsed as JSON, behind a U+FEFF where there is one; a SyntaxError where it is none. */
   json(): unknown {
-    return JSON.parse(this.text().replace(/^\uFEFF/, ''));
+    const text = this.text();
+    return JSON.parse(text.startsWith('\uFEFF') ? text.slice(1) : text);
   }
 
   /**
@@ -217,7 +218,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
   private readonly stop: () => void;
 
   /** @internal `stop` breaks off a wait for the next batch. */
-  constructor(batches: AsyncGenerator<Event[], void, undefined>, stop: () => void) {
+  constructor(batches: AsyncGenerator<Event[], void, undefined>, stop: () => void = () => undefined) {
     this.batches = batches;
     this.stop = stop;
   }

@@ -10,6 +10,7 @@ import {
 } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
 import type { ResumableRead } from '../connection/read-in-turn.js';
+import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
 export interface LogOptions {
   /** What the caller has already; absent: from where the log begins. */
@@ -38,9 +39,7 @@ export type LogPart =
  * Copies a stream's log, record by record as it is stored: first its start, then records that continue one another and
  * what the caller has. Each is verified as it comes.
  */
-export class LogRead implements ResumableRead<typeof proto.BackupServiceDefinition, 'readLog', LogPart> {
-  readonly service = proto.BackupServiceDefinition;
-  readonly method = 'readLog';
+export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
   readonly signal: AbortSignal | undefined;
   private readonly stream: string;
   /** Once all of it is here. */
@@ -62,6 +61,10 @@ export class LogRead implements ResumableRead<typeof proto.BackupServiceDefiniti
 
   get complete(): boolean {
     return this.start !== undefined && this.tail !== undefined && this.tail.index >= this.start.throughIndex;
+  }
+
+  open(attempt: ReadAttempt): Responses<proto.ReadLogResponse> {
+    return plainResponses(attempt, proto.BackupServiceDefinition, 'readLog', this.request());
   }
 
   request(): proto.ReadLogRequest {

@@ -3,6 +3,7 @@ import { compileGlob } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
 import type { ResumableRead } from '../connection/read-in-turn.js';
+import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
 /** What a stream holds of a namespace. */
 export interface NamespaceSummary {
@@ -24,11 +25,7 @@ export interface NamespacesOptions {
 }
 
 /** A list of namespaces, which goes on behind the last one with another node where one fails. */
-export class NamespaceRead
-  implements ResumableRead<typeof proto.NamespaceServiceDefinition, 'listNamespaces', NamespaceSummary[]>
-{
-  readonly service = proto.NamespaceServiceDefinition;
-  readonly method = 'listNamespaces';
+export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse, NamespaceSummary[]> {
   readonly signal: AbortSignal | undefined;
   complete = false;
   private rest: proto.ListNamespacesRequest;
@@ -43,6 +40,10 @@ export class NamespaceRead
       throw invalidArgument(`limit: ${String(limit)} is not a number of namespaces; write 0 or more`);
     }
     this.rest = { stream, glob: glob ?? '', after, limit };
+  }
+
+  open(attempt: ReadAttempt): Responses<proto.ListNamespacesResponse> {
+    return plainResponses(attempt, proto.NamespaceServiceDefinition, 'listNamespaces', this.request());
   }
 
   request(): proto.ListNamespacesRequest {

@@ -4,6 +4,7 @@ import { proto } from '../../wire/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
+import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
 export interface TraceOptions {
   /** What caused the event, instead of what it caused. */
@@ -49,9 +50,7 @@ export async function traceEvent(context: ClientContext, id: string, options: Tr
 }
 
 /** It begins anew where a node fails: traces are short. */
-class TraceRead implements ResumableRead<typeof proto.TraceServiceDefinition, 'trace', proto.TraceResponse> {
-  readonly service = proto.TraceServiceDefinition;
-  readonly method = 'trace';
+class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceResponse> {
   readonly signal: AbortSignal | undefined;
   complete = false;
   private readonly asked: proto.TraceRequest;
@@ -66,6 +65,10 @@ class TraceRead implements ResumableRead<typeof proto.TraceServiceDefinition, 't
     checkCount(depth, 'depth');
     checkCount(limit, 'limit');
     this.asked = { stream, id: formatEventId(parseEventId(id, 'id')), up, depth, limit, incarnation };
+  }
+
+  open(attempt: ReadAttempt): Responses<proto.TraceResponse> {
+    return plainResponses(attempt, proto.TraceServiceDefinition, 'trace', this.request());
   }
 
   request(): proto.TraceRequest {

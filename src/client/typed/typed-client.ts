@@ -8,7 +8,7 @@ import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event, EventIterator } from '../read/event.js';
-import type { ReadOptions } from '../read/event-read.js';
+import type { ReadOptions } from '../read/read-options.js';
 import type { EventDefinitions } from './event-definitions.js';
 import type { EventForm } from './event-form.js';
 import type { EventAt, EventSchemas, InputAt } from './event-types.js';
@@ -99,7 +99,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     initial: State,
     evolve: Evolve<State, EventAt<Schemas, GlobOf<Scope>>>,
   ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>> {
-    return new Aggregate(this.client, this.formOf<GlobOf<Scope>>(), { of, initial, evolve });
+    return new Aggregate(this.client, this.context, this.formOf<GlobOf<Scope>>(), { of, initial, evolve });
   }
 
   private selecting<Options extends object>(options: Options & { readonly glob?: unknown }): Options {

@@ -100,6 +100,7 @@ export interface ReadRequest {
   channel: string;
   nonDurable: boolean;
   checkpoints: boolean;
+  latest: boolean;
 }
 
 export interface Filter {
@@ -906,6 +907,7 @@ function createBaseReadRequest(): ReadRequest {
     channel: "",
     nonDurable: false,
     checkpoints: false,
+    latest: false,
   };
 }
 
@@ -970,6 +972,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.checkpoints !== false) {
       writer.uint32(160).bool(message.checkpoints);
+    }
+    if (message.latest !== false) {
+      writer.uint32(168).bool(message.latest);
     }
     return writer;
   },
@@ -1145,6 +1150,14 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.checkpoints = reader.bool();
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.latest = reader.bool();
             continue;
           }
         }

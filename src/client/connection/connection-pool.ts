@@ -1,0 +1,117 @@
+import { type FlotillaError, LIMITS } from '../../base/index.js';
+import { type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
+import { proto } from '../../wire/index.js';
+import { connected } from './connected.js';
+import type { Hosts } from './hosts.js';
+import { keepLearning } from './member-discovery.js';
+import { Multiplexer } from './multiplexer.js';
+
+/**
+ * Each lane has one connection per node, so that bulk data does not queue in front of small responses. `calls`: gets
+ * and other calls with one response. `reads`: reads that are probably small. `bulk`: tails, scans, listings, backups.
+ */
+export type Lane = 'calls' | 'reads' | 'bulk';
+
+export type Connection = RpcClient<typeof proto.MultiplexServiceDefinition>;
+
+/** How soon a paused or disconnected node is noticed. */
+export const KEEPALIVE = {
+  keepaliveTimeMs: LIMITS.clientKeepaliveTimeMs,
+  keepaliveTimeoutMs: LIMITS.clientKeepaliveTimeoutMs,
+} as const;
+
+/** A healthy read can be silent for a long time, so only pings reveal that its node is gone. */
+const READ_KEEPALIVE = {
+  keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
+  keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
+} as const;
+
+interface PoolContext {
+  readonly hosts: Hosts;
+  readonly cluster: ClusterPin;
+  readonly closing: AbortSignal;
+}
+
+interface Slot {
+  readonly connection: Connection;
+  multiplexer?: Multiplexer;
+  /** The node does not support multiplexing; it is not asked again before this time. */
+  plainUntilMs?: number;
+}
+
+/** The connections that the calls of a client share. They open on first use, and let the process exit when idle. */
+export class ConnectionPool {
+  private readonly context: PoolContext;
+  private readonly lanes: Record<Lane, Map<string, Slot>> = { calls: new Map(), reads: new Map(), bulk: new Map() };
+  /** Includes those that accept no new calls and still serve earlier ones. */
+  private readonly multiplexers = new Set<Multiplexer>();
+
+  constructor(context: PoolContext) {
+    this.context = context;
+  }
+
+  connection(address: string, lane: Lane): Connection {
+    return this.slot(address, lane).connection;
+  }
+
+  /** False if the node recently turned out to be too old for it. */
+  mayMultiplex(address: string, lane: Lane): boolean {
+    const untilMs = this.lanes[lane].get(address)?.plainUntilMs;
+    return untilMs === undefined || performance.now() >= untilMs;
+  }
+
+  multiplexer(address: string, lane: Lane, connectTimeoutMs: number): Multiplexer {
+    const slot = this.slot(address, lane);
+    if (slot.multiplexer?.acceptsCalls === true) return slot.multiplexer;
+    const { connection } = slot;
+    const stream = connection.duplex('multiplex');
+    const multiplexer = new Multiplexer(address, stream);
+    slot.multiplexer = multiplexer;
+    this.multiplexers.add(multiplexer);
+    keepLearning(this.context, connection, stream);
+    void multiplexer.run(connected(connection, stream, connectTimeoutMs)).then((failure) => {
+      this.multiplexers.delete(multiplexer);
+      if (isUnknownMethod(failure)) slot.plainUntilMs = performance.now() + LIMITS.multiplexProbeMs;
+      else this.dropIfBroken(connection);
+      multiplexer.close(failure);
+    });
+    return multiplexer;
+  }
+
+  /**
+   * Call this after a failed call. Without it, grpc-js would redial a dead node forever and reject calls between two
+   * dials.
+   */
+  dropIfBroken(connection: Connection): void {
+    if (connection.isReady) return;
+    for (const slots of Object.values(this.lanes))
+      if (slots.get(connection.address)?.connection === connection) slots.delete(connection.address);
+    connection.close();
+  }
+
+  /** Closes all connections. Multiplexed calls fail with `reason`. */
+  close(reason: FlotillaError): void {
+    for (const multiplexer of this.multiplexers) multiplexer.close(reason);
+    for (const slots of Object.values(this.lanes)) {
+      for (const { connection } of slots.values()) connection.close();
+      slots.clear();
+    }
+  }
+
+  private slot(address: string, lane: Lane): Slot {
+    const slots = this.lanes[lane];
+    const known = slots.get(address);
+    if (known !== undefined) return known;
+    const { cluster, hosts, closing } = this.context;
+    for (const [other, { connection }] of slots) {
+      if (slots.size < LIMITS.clientHosts || hosts.all.includes(other)) continue;
+      slots.delete(other);
+      connection.close();
+    }
+    const options = { ...(lane === 'calls' ? KEEPALIVE : READ_KEEPALIVE), pingsWhenIdle: false, cluster };
+    const slot = { connection: new RpcClient(proto.MultiplexServiceDefinition, address, options) };
+    if (closing.aborted) slot.connection.close();
+    else slots.set(address, slot);
+    return slot;
+  }
+}

@@ -1,0 +1,155 @@
+import { BoundedQueue, FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import type { ClientDuplex } from '../../rpc/index.js';
+import { failureFromProto, type proto } from '../../wire/index.js';
+import { type CallCarrier, type CallTerms, MultiplexedCall } from './multiplexed-call.js';
+
+type Stream = ClientDuplex<proto.MultiplexRequest, proto.MultiplexResponse>;
+
+/** Call ids are 32-bit numbers. */
+const LAST_CALL_ID = 2 ** 30;
+
+/** The client side of one Multiplex stream. Commands issued in one event loop turn share a message. */
+export class Multiplexer implements CallCarrier {
+  private readonly address: string;
+  private readonly stream: Stream;
+  private readonly calls = new Map<number, MultiplexedCall>();
+  /** Ids of the calls that have not been sent. */
+  private readonly backlog = new BoundedQueue<number>(LIMITS.multiplexBacklogCalls);
+  /** Timeouts of the calls that have been sent and have no answer yet. */
+  private readonly unanswered = new Map<number, NodeJS.Timeout>();
+  private readonly commands: proto.CallCommand[] = [];
+  private readonly idleTimer: NodeJS.Timeout;
+  private lastId = 0;
+  private lastSentId = 0;
+  private isWritable = false;
+  private isFlushScheduled = false;
+  private isRetired = false;
+  private isClosed = false;
+
+  constructor(address: string, stream: Stream) {
+    this.address = address;
+    this.stream = stream;
+    this.idleTimer = setTimeout(() => this.closeIfIdle(), LIMITS.multiplexIdleMs).unref();
+  }
+
+  get acceptsCalls(): boolean {
+    return !this.isClosed && !this.isRetired && this.lastId < LAST_CALL_ID;
+  }
+
+  /** Serves calls once `connected` resolves. Returns the failure that ended the stream, to be passed to `close`. */
+  async run(connected: Promise<void>): Promise<FlotillaError> {
+    try {
+      await connected;
+      this.resume();
+      await this.stream.receive(({ answers }) => {
+        for (const answer of answers) this.dispatch(answer);
+      });
+      return new FlotillaError('UNREACHABLE', `${this.address} ended the read`);
+    } catch (error) {
+      return toFlotillaError(error);
+    }
+  }
+
+  start(terms: CallTerms): MultiplexedCall {
+    const call = new MultiplexedCall(++this.lastId, terms, this);
+    if (!this.backlog.push(call.id))
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');
+    this.calls.set(call.id, call);
+    this.scheduleFlush();
+    return call;
+  }
+
+  addCredit({ id }: MultiplexedCall, creditBytes: number): void {
+    this.commands.push({ callId: id, action: undefined, creditBytes });
+    this.scheduleFlush();
+  }
+
+  cancel({ id }: MultiplexedCall): void {
+    if (id <= this.lastSentId) {
+      this.commands.push({ callId: id, action: { $case: 'cancel', value: {} }, creditBytes: 0 });
+      this.scheduleFlush();
+    }
+    this.clearTimeoutOf(id);
+    this.remove(id);
+  }
+
+  /** Ends the stream and fails its calls. */
+  close(failure?: FlotillaError): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    clearTimeout(this.idleTimer);
+    for (const timer of this.unanswered.values()) clearTimeout(timer);
+    for (const call of this.calls.values()) call.end(failure);
+    this.calls.clear();
+    this.stream.cancel();
+  }
+
+  private dispatch({ callId, response, done, failure }: proto.CallAnswer): void {
+    const call = this.calls.get(callId);
+    if (call === undefined) return;
+    this.clearTimeoutOf(callId);
+    if (response.byteLength > 0) call.push(response);
+    if (!done) return;
+    // A stopping node waits for its streams to end. A starting node names its cluster only on a new stream.
+    if (failure?.code === 'SHUTTING_DOWN' || failure?.code === 'NOT_READY') this.isRetired = true;
+    call.end(failure && failureFromProto(failure));
+    this.remove(callId);
+  }
+
+  private clearTimeoutOf(id: number): void {
+    clearTimeout(this.unanswered.get(id));
+    if (this.unanswered.delete(id) && this.backlog.length > 0) this.scheduleFlush();
+  }
+
+  private remove(id: number): void {
+    this.calls.delete(id);
+    if (this.isRetired) this.closeIfIdle();
+    else if (this.calls.size === 0) this.idleTimer.refresh();
+  }
+
+  private closeIfIdle(): void {
+    if (this.calls.size === 0) this.close();
+  }
+
+  /** The calls in the backlog fail too, so that they move to another node instead of timing out in waves. */
+  private timeOut(call: MultiplexedCall): void {
+    const message = `${this.address} has not answered within ${call.terms.timeoutMs} ms`;
+    const failure = new FlotillaError('DEADLINE_EXCEEDED', message);
+    // Calls added to a stream that takes no writes would never be sent, and so never time out.
+    if (!this.isWritable) this.isRetired = true;
+    call.cancel(failure);
+    for (const id of this.backlog.drain()) this.calls.get(id)?.cancel(failure);
+  }
+
+  private resume(): void {
+    this.isWritable = true;
+    this.scheduleFlush();
+  }
+
+  private scheduleFlush(): void {
+    if (this.isFlushScheduled) return;
+    this.isFlushScheduled = true;
+    setImmediate(() => {
+      this.isFlushScheduled = false;
+      if (this.isWritable && !this.isClosed) this.flush();
+    });
+  }
+
+  private flush(): void {
+    while (this.backlog.length > 0 && this.unanswered.size < LIMITS.multiplexUnansweredCalls) {
+      const call = this.calls.get(this.backlog.shift() ?? 0);
+      if (call === undefined) continue;
+      const { action, windowBytes, timeoutMs } = call.terms;
+      const timer = setTimeout(() => this.timeOut(call), timeoutMs);
+      this.unanswered.set(call.id, timer);
+      this.commands.push({ callId: call.id, action, creditBytes: windowBytes });
+      this.lastSentId = call.id;
+    }
+    while (this.isWritable && this.commands.length > 0) {
+      const blocked = this.stream.send({ commands: this.commands.splice(0, LIMITS.multiplexCommands) });
+      this.isWritable = blocked === undefined;
+      // `run` reports a broken stream.
+      blocked?.then(() => this.resume()).catch(() => undefined);
+    }
+  }
+}

@@ -1,0 +1,123 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import {
+  isUnknownMethod,
+  type MethodNames,
+  type RequestOf,
+  type ResponseOf,
+  type RpcService,
+} from '../../rpc/index.js';
+import { decodeMessage, proto } from '../../wire/index.js';
+import type { ClientContext } from './attempts.js';
+import { connected } from './connected.js';
+import type { Lane } from './connection-pool.js';
+import { keepLearning } from './member-discovery.js';
+import { cancelOnAbort, linkSignals } from './signals.js';
+
+/** One attempt at a read, on one node. */
+export interface ReadAttempt {
+  readonly context: ClientContext;
+  readonly address: string;
+  readonly connectTimeoutMs: number;
+  /** How long the node may take to begin, once it is connected. */
+  readonly beginTimeoutMs: number;
+  /** Any of these ends the attempt with CANCELLED. So does closing the client. */
+  readonly signals: readonly (AbortSignal | undefined)[];
+}
+
+export interface Responses<Response> {
+  /** Resolves with undefined at the end. */
+  next(): Promise<Response | undefined>;
+  /** Must be called when the attempt is over, however it ended. */
+  close(): void;
+}
+
+/** Reads events over the node's shared stream, or with a plain call if the node is too old to have one. */
+export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
+  const { context, address, connectTimeoutMs, beginTimeoutMs: timeoutMs } = attempt;
+  const lane = laneOf(request);
+  const openPlain = (): Responses<proto.ReadResponse> =>
+    plainResponses(attempt, proto.EventServiceDefinition, 'read', request, { lane, beginsAtOnce: true });
+  // A node without multiplexing would ignore `latest` and return every event.
+  if (!request.latest && !context.pool.mayMultiplex(address, lane)) return openPlain();
+  const windowBytes = lane === 'bulk' ? LIMITS.readWindowBytes : LIMITS.readAheadBytes;
+  const call = context.pool
+    .multiplexer(address, lane, connectTimeoutMs)
+    .start({ action: { $case: 'read', value: request }, windowBytes, timeoutMs });
+  cancelOnAbort(call, attempt.signals);
+  let plain: Responses<proto.ReadResponse> | undefined;
+  const fallBack = (failure: FlotillaError): Promise<proto.ReadResponse | undefined> => {
+    if (!isUnknownMethod(failure)) throw failure;
+    if (request.latest)
+      throw new FlotillaError('UPGRADE_NEEDED', `latest: ${address} does not support it; upgrade to 0.2.0 or later`);
+    plain = openPlain();
+    return plain.next();
+  };
+  return {
+    next: () => plain?.next() ?? call.next().then(decodeResponse, fallBack),
+    close: () => (plain === undefined ? call.cancel() : plain.close()),
+  };
+}
+
+function decodeResponse(bytes: Uint8Array | undefined): proto.ReadResponse | undefined {
+  return bytes && decodeMessage(proto.ReadResponse, bytes);
+}
+
+/** A read of at most this many events counts as small. */
+const SMALL_READ_EVENTS = 1000;
+
+const STARTS_WITH_NAME = /^\/?[^/*?[]/;
+
+/** Guesses the size of the result. A wrong guess only affects speed. */
+function laneOf({ tail, limit, last, filter }: proto.ReadRequest): Lane {
+  if (tail) return 'bulk';
+  const count = limit || last;
+  if (count > 0) return count <= SMALL_READ_EVENTS ? 'reads' : 'bulk';
+  const globs = filter?.globs ?? [];
+  return globs.length > 0 && globs.every((glob) => STARTS_WITH_NAME.test(glob)) ? 'reads' : 'bulk';
+}
+
+/**
+ * Reads over a separate gRPC stream on a pooled connection. The read has begun when its headers arrive, or, with
+ * `beginsAtOnce`, its first response.
+ */
+export function plainResponses<Service extends RpcService, Name extends MethodNames<Service, false, true>>(
+  { context, address, connectTimeoutMs, beginTimeoutMs, signals }: ReadAttempt,
+  service: Service,
+  method: Name,
+  request: RequestOf<Service, Name>,
+  { lane = 'bulk', beginsAtOnce = false }: { readonly lane?: Lane; readonly beginsAtOnce?: boolean } = {},
+): Responses<ResponseOf<Service, Name>> {
+  const connection = context.pool.connection(address, lane);
+  const { signal, release } = linkSignals([context.closing, ...signals]);
+  const call = connection.serverStreamOf(service, method, request, { signal });
+  keepLearning(context, connection, call);
+  const responses = call[Symbol.asyncIterator]();
+  let overdue: NodeJS.Timeout | undefined;
+  let hasBegun = false;
+  const begun = (): void => {
+    hasBegun = true;
+    clearTimeout(overdue);
+  };
+  const timeOut = (): void =>
+    call.cancel(new FlotillaError('DEADLINE_EXCEEDED', `${address} has not answered within ${beginTimeoutMs} ms`));
+  if (!beginsAtOnce) call.onHeaders(begun);
+  return {
+    async next() {
+      try {
+        if (!hasBegun) await connected(connection, call, connectTimeoutMs);
+        if (!hasBegun) overdue = setTimeout(timeOut, beginTimeoutMs);
+        const next = await responses.next();
+        return next.done === true ? undefined : next.value;
+      } catch (error) {
+        context.pool.dropIfBroken(connection);
+        throw error;
+      } finally {
+        begun();
+      }
+    },
+    close() {
+      release();
+      call.cancel();
+    },
+  };
+}

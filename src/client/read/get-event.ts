@@ -1,0 +1,52 @@
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { formatEventId, parseEventId } from '../../event/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
+import { decodeMessage, eventFromProto, proto } from '../../wire/index.js';
+import { checkText } from '../arguments.js';
+import { askOnce } from '../connection/ask-in-turn.js';
+import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { type CallOptions, cancelOnAbort, signalOf } from '../connection/signals.js';
+import { type Event, plainEvent } from './event.js';
+
+/** Fetches one event, trying one node after another. */
+export async function getEvent(context: ClientContext, id: string, options: CallOptions): Promise<Event> {
+  checkText(id, 'id');
+  const { stream, incarnation } = context;
+  const request = { stream, id: formatEventId(parseEventId(id, 'id')), incarnation: incarnation.first };
+  const signal = signalOf(options);
+  const attempts = new Attempts(context, { isRead: true, signal });
+  for (;;) {
+    try {
+      const event = await getFrom(context, attempts, request, signal);
+      attempts.contact();
+      if (event === undefined) break;
+      return plainEvent(eventFromProto(event));
+    } catch (error) {
+      await attempts.failed(toFlotillaError(error));
+    }
+  }
+  throw new FlotillaError('INTERNAL', 'the node answered without an event');
+}
+
+async function getFrom(
+  context: ClientContext,
+  attempts: Attempts,
+  request: proto.GetRequest,
+  signal: AbortSignal | undefined,
+): Promise<proto.Event | undefined> {
+  const { address } = attempts;
+  const timeoutMs = attempts.overdueMs();
+  if (context.pool.mayMultiplex(address, 'calls')) {
+    const call = context.pool
+      .multiplexer(address, 'calls', timeoutMs)
+      .start({ action: { $case: 'get', value: request }, windowBytes: 0, timeoutMs });
+    if (signal !== undefined) cancelOnAbort(call, [signal]);
+    try {
+      const response = await call.next();
+      return response && decodeMessage(proto.GetResponse, response).event;
+    } catch (error) {
+      if (!isUnknownMethod(toFlotillaError(error))) throw error;
+    }
+  }
+  return (await askOnce(context, address, proto.EventServiceDefinition, 'get', request, { timeoutMs, signal })).event;
+}

@@ -1,0 +1,99 @@
+import { LIMITS } from '../../base/index.js';
+import type { ResponseStream } from '../../rpc/index.js';
+import type { proto } from '../../wire/index.js';
+
+/** How long an answer that is not urgent waits for others to share its message. */
+const LINGER_MS = 5;
+
+/** Upper estimate of the encoded size of an answer without its response and error message. */
+const ANSWER_OVERHEAD_BYTES = 32;
+
+/** Packs the answers of one event loop turn into as few messages as possible, in order and under flow control. */
+export class AnswerQueue {
+  private readonly stream: ResponseStream<proto.MultiplexResponse>;
+  private readonly answers: proto.CallAnswer[] = [];
+  private bytes = 0;
+  /** Pending while the connection takes no more messages. */
+  private blocked: Promise<void> | undefined;
+  private immediate: NodeJS.Immediate | undefined;
+  private linger: NodeJS.Timeout | undefined;
+  private isClosed = false;
+  private readonly onBroken: (error: unknown) => void;
+
+  constructor(stream: ResponseStream<proto.MultiplexResponse>, onBroken: (error: unknown) => void) {
+    this.stream = stream;
+    this.onBroken = onBroken;
+  }
+
+  get length(): number {
+    return this.answers.length;
+  }
+
+  /** Returns a promise if an answer added now would have to wait in memory. */
+  whenOpen(): Promise<void> | undefined {
+    return this.blocked ?? this.stream.whenOpen();
+  }
+
+  /** Returns a promise, which never rejects, if the caller must wait before it adds more. */
+  add(answer: proto.CallAnswer, isUrgent = true): Promise<void> | undefined {
+    if (this.isClosed) return undefined;
+    this.answers.push(answer);
+    this.bytes += sizeOf(answer);
+    if (this.bytes >= LIMITS.readResponseBytes) this.flush();
+    else if (isUrgent) this.immediate ??= setImmediate(() => this.flush());
+    else this.linger ??= setTimeout(() => this.flush(), LINGER_MS);
+    return this.blocked;
+  }
+
+  /** Drops the queued answers and all later ones. */
+  close(): void {
+    this.isClosed = true;
+    this.answers.length = 0;
+    this.unschedule();
+  }
+
+  private flush(): void {
+    this.unschedule();
+    if (this.blocked !== undefined) return;
+    const pending = this.sendUntilBlocked();
+    if (pending !== undefined) this.blocked = this.drainAfter(pending);
+  }
+
+  private async drainAfter(first: Promise<void>): Promise<void> {
+    try {
+      for (let pending: Promise<void> | undefined = first; pending !== undefined; pending = this.sendUntilBlocked())
+        await pending;
+    } catch (error) {
+      this.close();
+      this.onBroken(error);
+    }
+    this.blocked = undefined;
+  }
+
+  private sendUntilBlocked(): Promise<void> | undefined {
+    while (this.answers.length > 0) {
+      let count = 0;
+      let bytes = 0;
+      for (const answer of this.answers) {
+        count++;
+        bytes += sizeOf(answer);
+        if (bytes >= LIMITS.readResponseBytes) break;
+      }
+      this.bytes -= bytes;
+      const pending = this.stream.send({ answers: this.answers.splice(0, count) });
+      if (pending !== undefined) return pending;
+    }
+    return undefined;
+  }
+
+  private unschedule(): void {
+    clearImmediate(this.immediate);
+    clearTimeout(this.linger);
+    this.immediate = undefined;
+    this.linger = undefined;
+  }
+}
+
+function sizeOf({ response, failure }: proto.CallAnswer): number {
+  return ANSWER_OVERHEAD_BYTES + response.byteLength + (failure?.message.length ?? 0);
+}

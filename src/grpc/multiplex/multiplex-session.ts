@@ -1,0 +1,126 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
+import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
+import { AnswerQueue } from './answer-queue.js';
+import { CreditedCall } from './credited-call.js';
+
+type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
+
+/** The handlers of EventService.Get and EventService.Read. */
+export interface ReadHandlers {
+  get(request: proto.GetRequest, call: ReadContext): Promise<proto.GetResponse>;
+  read(request: proto.ReadRequest, stream: ResponseStream<proto.ReadResponse>, call: ReadContext): Promise<void>;
+}
+
+type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
+
+/** The audit log records a multiplexed call under the name of the plain one. */
+const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.EventService/Read' } as const;
+
+const NO_RESPONSE = new Uint8Array(0);
+
+/** proto/flotilla/v1/multiplex_service.proto. */
+export function multiplexHandlers(handlers: ReadHandlers): Handlers<typeof proto.MultiplexServiceDefinition> {
+  return {
+    multiplex: (stream, { caller }, nested) =>
+      new Promise((resolve, reject) => {
+        const session = new MultiplexSession(handlers, caller, nested(), reject);
+        stream
+          .receive(({ commands }) => session.execute(commands))
+          .finally(() => session.close())
+          .then(resolve, reject);
+      }),
+  };
+}
+
+/** Runs the calls of one Multiplex stream. */
+class MultiplexSession {
+  private readonly handlers: ReadHandlers;
+  private readonly caller: Caller;
+  private readonly nested: NestedCalls<proto.MultiplexResponse>;
+  private readonly answers: AnswerQueue;
+  private readonly calls = new Map<number, CreditedCall>();
+  /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
+  private readonly spareControllers: AbortController[] = [];
+  private lastId = 0;
+  private commandsSinceYield = 0;
+  private isClosed = false;
+
+  constructor(
+    handlers: ReadHandlers,
+    caller: Caller,
+    nested: NestedCalls<proto.MultiplexResponse>,
+    onBroken: (error: unknown) => void,
+  ) {
+    this.handlers = handlers;
+    this.caller = caller;
+    this.nested = nested;
+    this.answers = new AnswerQueue(nested.responses, (error) => {
+      this.close();
+      onBroken(error);
+    });
+  }
+
+  /**
+   * Never waits for the client to take answers: a revocation arrives in order with the requests, so a client that
+   * stopped reading could postpone it.
+   */
+  execute(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
+    if (this.isClosed) return undefined;
+    if (commands.length > LIMITS.multiplexCommands)
+      throw invalidArgument(
+        `commands: ${commands.length} exceeds the limit of ${LIMITS.multiplexCommands} per message`,
+      );
+    if (this.answers.length > LIMITS.multiplexQueuedAnswers)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
+    for (const { callId, action, creditBytes } of commands) {
+      if (action === undefined) this.calls.get(callId)?.addCredit(creditBytes);
+      else if (action.$case === 'cancel') this.calls.get(callId)?.cancel();
+      else this.start(callId, action, creditBytes);
+    }
+    this.commandsSinceYield += commands.length;
+    if (this.commandsSinceYield < LIMITS.multiplexCommands) return undefined;
+    this.commandsSinceYield = 0;
+    return nextTurn();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.answers.close();
+    for (const call of this.calls.values()) this.nested.paced(() => call.cancel());
+    this.calls.clear();
+  }
+
+  private start(id: number, action: Start, creditBytes: number): void {
+    if (id <= this.lastId) throw invalidArgument(`call_id: a new call needs an id above ${this.lastId}, got ${id}`);
+    this.lastId = id;
+    const call = new CreditedCall(id, this.answers, this.spareControllers.pop() ?? new AbortController());
+    call.addCredit(creditBytes);
+    this.calls.set(id, call);
+    void this.run(call, action);
+  }
+
+  private async run(call: CreditedCall, action: Start): Promise<void> {
+    const { caller, handlers, answers } = this;
+    const { signal } = call.controller;
+    const last: proto.CallAnswer = { callId: call.id, response: NO_RESPONSE, done: true, failure: undefined };
+    let end: (() => void) | undefined;
+    try {
+      end = this.nested.begin();
+      const open = answers.whenOpen();
+      if (open !== undefined) await open;
+      const context = { caller: caller.meter ? { ...caller, meter: caller.meter.again() } : caller, signal };
+      if (action.$case === 'read') await handlers.read(action.value, call, context);
+      else last.response = encodeMessage(proto.GetResponse, await handlers.get(action.value, context));
+      if (!signal.aborted && this.spareControllers.length < LIMITS.multiplexCommands)
+        this.spareControllers.push(call.controller);
+    } catch (error) {
+      last.failure = failureToProto(this.nested.failed(METHODS[action.$case], action.value, error));
+    }
+    this.calls.delete(call.id);
+    const blocked = answers.add(last);
+    if (blocked !== undefined) await blocked;
+    end?.();
+  }
+}
