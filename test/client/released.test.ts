@@ -94,7 +94,7 @@ test('the signal of a program has no listener any more, however a read ends', as
   for await (const event of client.read({ signal })) assert.equal(event.namespace, '/a');
   for await (const event of client.tail({ signal })) if (event.counter === 2) break;
   await client
-    .readBatches({ signal })
+    .readBatches({ signal, tail: true })
     .next()
     .then(() => undefined);
   const left = client.readBatches({ signal });
@@ -179,6 +179,9 @@ test('hundreds of each kind of call leave no handle, and no memory that grows', 
     },
     'an event by its id': () => lasting.get('3.1'),
   };
+  // Open the pooled connections, which stay.
+  await lasting.get('3.1');
+  await drain(lasting.read());
   for (const [what, call] of Object.entries(calls)) {
     const heapAfter = async (count: number): Promise<number> => {
       for (let done = 0; done < count; done += 20) await Promise.all(Array.from({ length: 20 }, call));

@@ -54,6 +54,8 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
   'GroupService/ReplayParked': 'manage',
   'GroupService/ResetGroup': 'manage',
   'GroupService/SetGroup': 'manage',
+  // The calls that it carries are authorized one by one: see multiplexed-reads.test.ts.
+  'MultiplexService/Multiplex': 'any',
   'NamespaceService/ListNamespaces': 'read',
   'PeerService/Deliver': 'nodes',
   'PeerService/FetchRecords': 'nodes',

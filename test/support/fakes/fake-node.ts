@@ -1,6 +1,8 @@
 import { EventEmitter } from 'node:events';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
 import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
+import { multiplexHandlers, type ReadHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
 import type { CallContext, DuplexStream, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import {
@@ -48,6 +50,10 @@ export class FakeNode {
   /** Ends the connection of a read by killing it after so many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
+  /** Set it to false before `start` for a node older than 0.2.0. */
+  multiplexes = true;
+  /** Connections that have made a call, closed ones included. */
+  connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
   onListMembers: () => void = () => undefined;
@@ -72,14 +78,22 @@ export class FakeNode {
   async start(port = this.port): Promise<this> {
     const server = new RpcServer({
       clusterId: () => this.clusterId,
+      onConnected: () => {
+        this.connections++;
+        return () => undefined;
+      },
       onInternalError: (error) => process.emitWarning(String(error)),
     });
+    const reads: ReadHandlers = {
+      read: (request, stream, call) => this.read(request, stream, call),
+      get: (request) => this.get(request),
+    };
+    if (this.multiplexes) server.add(proto.MultiplexServiceDefinition, multiplexHandlers(reads));
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
       publish: () => Promise.reject(new FlotillaError('INTERNAL', 'nobody listens to the fake')),
       produce: (stream, call) => this.produce(stream, call),
-      read: (request, stream, call) => this.read(request, stream, call),
-      get: (request) => this.get(request),
+      ...reads,
       openProducer: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake remembers no producers')),
     });
     server.add(proto.ClusterServiceDefinition, {
@@ -197,7 +211,7 @@ export class FakeNode {
   private async read(
     request: proto.ReadRequest,
     stream: ServerStream<proto.ReadResponse>,
-    call: CallContext,
+    call: Pick<CallContext, 'signal'>,
   ): Promise<void> {
     this.reads.push(request);
     this.onRead(request, this.reads.length - 1);
@@ -230,6 +244,10 @@ export class FakeNode {
           limit: left,
         })) {
           if (messages >= this.breakReadAfterMessages) {
+            // Let the queued answers leave first.
+            await sleep(10);
+            await nextTurn();
+            await nextTurn();
             await this.kill();
             return;
           }
