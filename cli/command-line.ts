@@ -123,7 +123,7 @@ async function help(name?: string): Promise<number> {
     .description('A Raft-replicated, clustered event store.');
   program
     .version(VERSION, '-V, --version', "print Flotilla's version")
-    .helpOption('-h, --help', 'show help; also of a command');
+    .helpOption('-h, --help', 'show help for flotilla or a command');
   for (const make of Object.values(COMMANDS)) program.addCommand(await make());
   process.stdout.write(`${program.helpInformation()}
 Without a command, flotilla starts a server. Its options:

@@ -16,7 +16,7 @@ import {
 /** `flotilla key …`: who may call a cluster that has a key. */
 export function keyCommand(): Command {
   return new Command('key')
-    .description('make, list, rotate and revoke API keys: what programs show to be let in')
+    .description('create, list, rotate and revoke API keys')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand('key'))
@@ -28,18 +28,18 @@ const CREATE_HELP = `${PERMISSION_HELP}
 
 ${RATE_LIMIT_HELP}
 
+The key is printed only once, because the cluster stores only its hash. Send it as
+"authorization: Bearer KEY", or pass it with --api-key.
+
 Examples:
   $ flotilla key create shop --allow producer -n '/orders/**' --rate-limit append=100/s
-  $ flotilla key create billing --allow consumer,append --on orders --cluster-key cluster.key
-
-The key is printed once; the cluster keeps no more than its hash. Programs send it
-as "authorization: Bearer KEY", and flotilla with --api-key.`;
+  $ flotilla key create billing --allow consumer,append --on orders --cluster-key cluster.key`;
 
 function createCommand(): Command {
-  const common = clientCommand('create', 'make an API key, and print it', CREATE_HELP);
+  const common = clientCommand('create', 'create an API key and print it', CREATE_HELP);
   const command = addRateLimitOption(addPermissionOptions(common))
-    .argument('<name>', 'as the log names who calls with it')
-    .option('--json', 'print the key with what it may do as one object');
+    .argument('<name>', 'key name, shown in the audit log')
+    .option('--json', 'print the key and its permissions as JSON');
   return command.action(async (name: string) => {
     const settings = settingsFor(command, name);
     const permission = permissionOf(settings);
@@ -51,8 +51,8 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla key list --cluster-key cluster.key';
-  const command = clientCommand('list', 'print all API keys, without their secrets', help);
-  return command.option('--json', 'print one list').action(async () => {
+  const command = clientCommand('list', 'list API keys without their secrets', help);
+  return command.option('--json', 'print a JSON array').action(async () => {
     const settings = new Settings(command);
     const keys = await withReader(settings, (client) => client.access.keys());
     if (settings.flag('json')) return await printResult(keys);
@@ -60,16 +60,16 @@ function listCommand(): Command {
   });
 }
 
-const ROTATE_HELP = `The present secret stays good for a day, so that programs can change over.
---overlap 0 ends it at once.
+const ROTATE_HELP = `The old secret stays valid for a day so that applications can switch.
+Use --overlap 0 to invalidate it immediately.
 
 Example:
   $ flotilla key rotate shop --overlap 1h --cluster-key cluster.key`;
 
 function rotateCommand(): Command {
-  const command = clientCommand('rotate', 'give an API key another secret, and print it', ROTATE_HELP)
-    .argument('<name>', 'the key')
-    .option('--overlap <duration>', 'how long the present secret stays good (default: 1d)');
+  const command = clientCommand('rotate', 'replace the secret of an API key and print the new one', ROTATE_HELP)
+    .argument('<name>', 'key name')
+    .option('--overlap <duration>', 'how long the old secret stays valid (default: 1d)');
   return command.action(async (name: string) => {
     const settings = settingsFor(command, name);
     const overlapMs = settings.parsed('overlap', (text) => (text === '0' ? 0 : durationOf(text)));
@@ -80,8 +80,8 @@ function rotateCommand(): Command {
 
 function revokeCommand(): Command {
   const help = 'Example:\n  $ flotilla key revoke shop --cluster-key cluster.key';
-  const command = clientCommand('revoke', 'let nobody in with an API key any more', help);
-  return command.argument('<name>', 'the key').action(async (name: string) => {
+  const command = clientCommand('revoke', 'revoke an API key and its tokens', help);
+  return command.argument('<name>', 'key name').action(async (name: string) => {
     const settings = settingsFor(command, name);
     await withClient(settings, (client) => client.access.revokeKey(name));
     await printResult(`Revoked API key ${name}\n`);

@@ -1,16 +1,16 @@
 import { environmentCommand } from '../io/options.js';
 import { printResult } from '../io/output.js';
 
-const HELP = `Example:
-  $ flotilla keygen > cluster.key && chmod 600 cluster.key
-  $ flotilla serve --host 0.0.0.0 --advertise node1:3000 --cluster-key cluster.key
+const HELP = `Give every node the same file. It grants full access, so give applications an API
+key instead (flotilla key create).
 
-Every node of the cluster gets the same file. Who has it may do everything: give
-programs an API key (flotilla key create).`;
+Example:
+  $ flotilla keygen > cluster.key && chmod 600 cluster.key
+  $ flotilla serve --host 0.0.0.0 --advertise node1:3000 --cluster-key cluster.key`;
 
 /** `flotilla keygen`: the one secret of a cluster. */
 export function keygenCommand() {
-  return environmentCommand('keygen', 'print a new key for a cluster', HELP).action(async () => {
+  return environmentCommand('keygen', 'generate a cluster key', HELP).action(async () => {
     const { ClusterKey } = await import('../../src/security/index.js');
     await printResult(`${ClusterKey.generate().text}\n`);
   });

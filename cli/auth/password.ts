@@ -4,9 +4,8 @@ import { LIMITS } from '../../src/base/index.js';
 import { linesOf, standardInput } from '../events/lines.js';
 import type { Settings } from '../io/options.js';
 
-export const PASSWORD_HELP = `The password is asked for, or else the first line of standard input; others on the
-machine see --password in the list of processes, and not the variable
-FLOTILLA_CLIENT_PASSWORD.`;
+export const PASSWORD_HELP = `The password is read from a prompt or from the first line of stdin. In scripts,
+prefer FLOTILLA_CLIENT_PASSWORD to --password, which is visible in the process list.`;
 
 /** What a terminal asks for, by the option that would say it. */
 const PROMPTS = { password: 'Password', 'new-password': 'New password' } as const;

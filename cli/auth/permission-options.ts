@@ -6,9 +6,9 @@ import { collect } from '../command-word.js';
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
 import { printResult, tableOf, warn } from '../io/output.js';
 
-export const PERMISSION_HELP = `Actions are append, read, consume (groups and channels), manage (streams, groups
-and channels), admin (everything about the cluster) and monitor (status, metrics).
-Roles are producer (append), consumer (read, consume), monitor, and admin (all).`;
+export const PERMISSION_HELP = `Actions: append, read, consume (consumer groups and channels), manage (streams,
+consumer groups, channels and webhooks), monitor (status and metrics), admin (all).
+Roles: producer (append), consumer (read and consume).`;
 
 export function addPermissionOptions(command: Command): Command {
   const streams = new Set<string>();
@@ -16,17 +16,17 @@ export function addPermissionOptions(command: Command): Command {
     .on('option:stream', (stream: string) => {
       if (streams.add(stream).size > 1) new Settings(command).refuse('stream', 'repeat --on to allow several streams');
     })
-    .option('--allow <actions>', 'a comma list of actions and roles')
-    .option('--on <stream>', 'only in this stream; repeatable (default: --stream, or all)', collect)
-    .option('-n, --namespace <glob>', 'only with these namespaces; repeatable (default: all)', collect);
+    .option('--allow <actions>', 'comma-separated actions and roles to allow')
+    .option('--on <stream>', 'limit the permission to this stream; repeatable (default: --stream, or all)', collect)
+    .option('-n, --namespace <glob>', 'limit the permission to these namespaces; repeatable (default: all)', collect);
 }
 
-export const RATE_LIMIT_HELP = `A rate limit is a kind of call (an action), and how many there may be in a second, a
-minute or an hour: append=100/s (events), read=600/m (calls). Each node counts for
-itself. It holds in place of what --rate-limit of the nodes says of that kind.`;
+export const RATE_LIMIT_HELP = `Rate limits apply per second, minute or hour, as in append=100/s (events) or
+read=600/m (requests). Each node counts separately. A limit set here replaces the
+node's per-caller limit for that action.`;
 
 export function addRateLimitOption(command: Command): Command {
-  return command.option('--rate-limit <limits>', 'what it may do in a time, such as append=100/s; repeatable', collect);
+  return command.option('--rate-limit <limits>', 'rate limit, such as append=100/s; repeatable', collect);
 }
 
 export function rateLimitsOf(settings: Settings): readonly string[] {
@@ -74,8 +74,8 @@ export function settingsFor(command: Command, name: string): Settings {
 
 export function showCommand(kind: 'key' | 'user'): Command {
   const help = `Example:\n  $ flotilla ${kind} show NAME --cluster-key cluster.key`;
-  const command = clientCommand('show', `print what a ${kind} may do`, help).argument('<name>', `the ${kind}`);
-  return command.option('--json', 'print one object').action(async (name: string) => {
+  const command = clientCommand('show', `show the permissions of a ${kind}`, help).argument('<name>', `${kind} name`);
+  return command.option('--json', 'print a JSON object').action(async (name: string) => {
     const settings = settingsFor(command, name);
     const account = await withReader(settings, ({ access }) => access[kind](name));
     await printResult(settings.flag('json') ? account : accountTable([account]));

@@ -8,13 +8,14 @@ import { addPermissionOptions, PERMISSION_HELP, permissionOf } from './permissio
 /** `flotilla token …`: what lets in for a time. */
 export function tokenCommand(): Command {
   return new Command('token')
-    .description('log in, or make a token of an API key: what expires by itself')
+    .description('log in, or create an expiring token from an API key')
     .addCommand(createCommand());
 }
 
-const HELP = `With --user the token is for that user, who logs in with a password; else for who
-calls, with --api-key or --token. It allows what its holder may do, or with --allow a
-part of that. It ends with the API key, or when the user has another password.
+const HELP = `With --user, log in with a password. Otherwise, derive a token from --api-key or
+--token. The token inherits their permissions unless you narrow them with --allow.
+It stops working when the API key is revoked or the password changes. Send it as
+"authorization: Bearer TOKEN", or pass it with --token.
 
 ${PERMISSION_HELP}
 
@@ -22,16 +23,14 @@ ${PASSWORD_HELP}
 
 Examples:
   $ flotilla token create --user ann --ca ca.pem
-  $ flotilla token create --api-key "$API_KEY" --allow read -n '/orders/7/**' --expires-in 15m
-
-Programs send it as "authorization: Bearer TOKEN", and flotilla with --token.`;
+  $ flotilla token create --api-key "$API_KEY" --allow read -n '/orders/7/**' --expires-in 15m`;
 
 function createCommand(): Command {
-  const command = addPermissionOptions(clientCommand('create', 'make a token, and print it', HELP))
-    .option('--user <name>', 'who logs in')
-    .option('--password <password>', 'of that user')
-    .option('--expires-in <duration>', 'how long it is good (default: as long as may be, a day)')
-    .option('--json', 'print it with its end as one object');
+  const command = addPermissionOptions(clientCommand('create', 'create a token and print it', HELP))
+    .option('--user <name>', 'user to log in as')
+    .option('--password <password>', "the user's password")
+    .option('--expires-in <duration>', 'token lifetime (default: the longest allowed, normally 1d)')
+    .option('--json', 'print the token and its expiry time as JSON');
   return command.action(async () => {
     const settings = new Settings(command);
     const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));

@@ -18,7 +18,7 @@ import {
 /** `flotilla user …`: people that log in to a cluster that has a key. */
 export function userCommand(): Command {
   return new Command('user')
-    .description('make, list and delete users, who log in with a password; change that')
+    .description('create, list and delete users, and change passwords')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand('user'))
@@ -36,9 +36,9 @@ Example:
   $ flotilla user create ann --allow consumer -n '/orders/**' --cluster-key cluster.key`;
 
 function createCommand(): Command {
-  const command = addRateLimitOption(addPermissionOptions(clientCommand('create', 'make a user', CREATE_HELP)))
-    .argument('<name>', 'who logs in')
-    .option('--password <password>', '8 to 256 characters');
+  const command = addRateLimitOption(addPermissionOptions(clientCommand('create', 'create a user', CREATE_HELP)))
+    .argument('<name>', 'user name')
+    .option('--password <password>', 'password of 8 to 256 characters');
   return command.action(async (name: string) => {
     const settings = settingsFor(command, name);
     const permission = permissionOf(settings);
@@ -51,30 +51,30 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla user list --cluster-key cluster.key';
-  const command = clientCommand('list', 'print all users', help);
-  return command.option('--json', 'print one list').action(async () => {
+  const command = clientCommand('list', 'list users', help);
+  return command.option('--json', 'print a JSON array').action(async () => {
     const settings = new Settings(command);
     const users = await withReader(settings, (client) => client.access.users());
     await printResult(settings.flag('json') ? users : accountTable(users));
   });
 }
 
-const CHANGE_HELP = `With a name an administrator gives that user another password. Without one users change
-their own: with --user, or a token of theirs, and the password that they have.
+const CHANGE_HELP = `Administrators pass a name to reset that user's password. To change your own, omit
+the name, identify yourself with --user or --token, and give your current password.
 
 ${PASSWORD_HELP}
-Where your own is changed the second line is the new one.
+When you change your own password, the second line of stdin is the new one.
 
 Examples:
   $ flotilla user password ann --cluster-key cluster.key
   $ flotilla user password --user ann --ca ca.pem`;
 
 function passwordCommand(): Command {
-  const command = clientCommand('password', 'give a user another password, which ends its tokens', CHANGE_HELP)
-    .argument('[name]', 'the user; absent: yourself')
-    .option('--user <name>', 'who you are, where no token says it')
-    .option('--password <password>', 'the new one of the user that is named; else your present one')
-    .option('--new-password <password>', 'your new one, 8 to 256 characters');
+  const command = clientCommand('password', "change a user's password and invalidate their tokens", CHANGE_HELP)
+    .argument('[name]', 'user name (default: yourself)')
+    .option('--user <name>', 'your user name, if you do not pass a token')
+    .option('--password <password>', "the named user's new password, or your current password")
+    .option('--new-password <password>', 'your new password, 8 to 256 characters');
   return command.action(async (name?: string) => {
     const settings = new Settings(command);
     if (name === undefined) return await changeOwn(settings);
@@ -96,7 +96,10 @@ async function changeOwn(settings: Settings): Promise<void> {
 
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla user delete ann --cluster-key cluster.key';
-  const command = clientCommand('delete', 'let a user in no more, nor its tokens', help).argument('<name>', 'the user');
+  const command = clientCommand('delete', 'delete a user and invalidate their tokens', help).argument(
+    '<name>',
+    'user name',
+  );
   return command.action(async (name: string) => {
     const settings = settingsFor(command, name);
     await withClient(settings, (client) => client.access.deleteUser(name));

@@ -2,8 +2,8 @@ import type { Command } from 'commander';
 import { authorityOf, clientCommand, Settings } from '../io/options.js';
 import { printResult } from '../io/output.js';
 
-const HELP = `The certificate says which nodes are of the cluster, and is no secret: clients take
-it with --ca, and others as their root certificate. It is made from the key alone.
+const HELP = `Clients use this certificate to verify nodes. Pass it with --ca, or as the root
+certificate in other clients. It is derived from the cluster key and is not secret.
 
 Examples:
   $ flotilla cluster ca --cluster-key cluster.key > ca.pem
@@ -11,7 +11,7 @@ Examples:
 
 /** `flotilla cluster ca`: no node is asked. */
 export function caCommand(): Command {
-  const command = clientCommand('ca', "print the certificate of the cluster's authority", HELP);
+  const command = clientCommand('ca', "print the cluster's CA certificate", HELP);
   return command.action(async () => {
     const { certificate } = await authorityOf(new Settings(command));
     await printResult(certificate);

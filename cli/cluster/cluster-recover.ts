@@ -9,18 +9,18 @@ const CONFIRMATION = '--yes-lose-events';
 /** `flotilla cluster recover`: the way out when a majority is lost for good. Works on a directory, not on a cluster. */
 export function recoverCommand(): Command {
   const command = new Command('recover')
-    .description('make one survivor of a lost majority the only member of a new cluster')
+    .description('create a new cluster from one survivor after losing a majority')
     .option('-d, --data-dir <dir>', 'the data directory of the stopped survivor (default: .flotilla)')
-    .option('-A, --actor-id <id>', 'its actor id')
-    .option(CONFIRMATION, 'do it; without this, say what it holds and change nothing')
-    .option('--json', 'print one object')
+    .option('-A, --actor-id <id>', 'actor id of the survivor')
+    .option(CONFIRMATION, 'perform the recovery; without this flag, only preview it')
+    .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
       `
-Events that were acknowledged and are not in the survivor's copy are lost. Only for
-a cluster that can never have a majority again: stop all that is left of it, run
-this on each survivor without ${CONFIRMATION}, and recover the one with the highest
-last term, and of those the one with the highest last index.
+Use this only if a majority is permanently lost. Acknowledged events that the
+survivor lacks will be lost. Stop all remaining nodes, and run this on each without
+${CONFIRMATION}. Recover the node with the highest last term, breaking ties by
+the highest last index.
 
 Examples:
   $ flotilla cluster recover -d /var/lib/flotilla -A 3

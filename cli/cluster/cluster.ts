@@ -10,7 +10,7 @@ import { recoverCommand } from './cluster-recover.js';
 /** `flotilla cluster …`: the members, and changes of them. */
 export function clusterCommand(): Command {
   return new Command('cluster')
-    .description('look at the cluster, and change its members')
+    .description('show cluster status and manage membership')
     .addCommand(statusCommand())
     .addCommand(formCommand())
     .addCommand(removeCommand())
@@ -21,20 +21,20 @@ export function clusterCommand(): Command {
     .addCommand(caCommand());
 }
 
-const FORM_HELP = `Nodes that are started with --peer-addr for the first time wait until all of them
-have met. Where one will not come, tell any of those that wait. Refused where the
-cluster has formed already, and where those who are there are not more than those
-who are not: these might form a cluster of their own. Who comes later joins the
-cluster like any new node.
+const FORM_HELP = `On their first start, nodes wait for every --peer-addr. If one will not start, run
+this against any waiting node. The omitted node can join later.
+
+The command fails if the cluster has already formed. It also fails unless reachable
+nodes outnumber unreachable ones, which could otherwise form a second cluster.
 
 Examples:
   $ flotilla cluster form --without node3:3000
   $ flotilla cluster form -H node1 -p 3000 --without node3:3000`;
 
 function formCommand(): Command {
-  const command = clientCommand('form', 'form the cluster without founders that do not come', FORM_HELP).option(
+  const command = clientCommand('form', 'form the cluster without waiting for missing nodes', FORM_HELP).option(
     '--without <address>',
-    'HOST:PORT to wait for no longer, as /readyz and the log of a waiting node name it; repeatable',
+    'HOST:PORT of a missing node, as shown in the log or on /readyz; repeatable',
     collect,
   );
   return command.action(async () => {
@@ -47,17 +47,17 @@ function formCommand(): Command {
   });
 }
 
-const REMOVE_HELP = `Refused where too few of the others could be reached to go on. What was removed
-can't come back with its data directory; a new, empty one may use its actor id.
+const REMOVE_HELP = `Fails if too few of the remaining members are reachable. A removed node cannot
+rejoin with its old data directory, but a new node can reuse its actor id.
 
 Examples:
   $ flotilla cluster remove 3
   $ flotilla cluster remove -H node1,node2 3`;
 
 function removeCommand(): Command {
-  const command = clientCommand('remove', 'take a member out of the cluster, for good', REMOVE_HELP).argument(
+  const command = clientCommand('remove', 'permanently remove a cluster member', REMOVE_HELP).argument(
     '<actor>',
-    'its actor id',
+    'actor id of the member',
   );
   return command.action(async (actor: string) => {
     const settings = new Settings(command);
@@ -74,9 +74,9 @@ const TRANSFER_HELP = `Examples:
   $ flotilla cluster transfer 2`;
 
 function transferCommand(): Command {
-  const command = clientCommand('transfer', 'hand leadership to another member', TRANSFER_HELP).argument(
+  const command = clientCommand('transfer', 'transfer leadership to another cluster member', TRANSFER_HELP).argument(
     '[actor]',
-    'its actor id (default: the one that has caught up furthest)',
+    'actor id of the new leader (default: the most up-to-date member)',
   );
   return command.action(async (actor: string | undefined) => {
     const settings = new Settings(command);
@@ -88,18 +88,17 @@ function transferCommand(): Command {
   });
 }
 
-const DRAIN_HELP = `Before maintenance: the member hands over all that it leads, and keeps its replicas,
-so that nothing is copied. It leads nothing until --end. Refused where no other
-member could lead.
+const DRAIN_HELP = `Use this before maintenance. The member keeps its replicas, so no data is copied,
+and stays drained until you use --end. Fails if no other member can lead.
 
 Examples:
   $ flotilla cluster drain 2
   $ flotilla cluster drain 2 --end`;
 
 function drainCommand(): Command {
-  const command = clientCommand('drain', 'have a member lead nothing', DRAIN_HELP)
-    .argument('<actor>', 'its actor id')
-    .option('--end', 'let it lead again');
+  const command = clientCommand('drain', 'move all leadership away from a cluster member', DRAIN_HELP)
+    .argument('<actor>', 'actor id of the member')
+    .option('--end', 'allow the member to lead again');
   return command.action(async (text: string) => {
     const settings = new Settings(command);
     const actor = actorOf(settings, text);
@@ -116,17 +115,17 @@ function drainCommand(): Command {
   });
 }
 
-const BALANCE_HELP = `Members that join or leave do that by themselves; after many streams were deleted
-it takes this command. It prints what moves; copying goes on after it has ended.
+const BALANCE_HELP = `Streams are rebalanced automatically when members join or leave. Run this after
+deleting many streams. It prints the moves, and copying continues in the background.
 
 Examples:
   $ flotilla cluster balance --dry-run
   $ flotilla cluster balance`;
 
 function balanceCommand(): Command {
-  const command = clientCommand('balance', 'give the members an even share of the streams', BALANCE_HELP)
-    .option('--dry-run', 'only print what would move')
-    .option('--json', 'print an array of objects');
+  const command = clientCommand('balance', 'distribute streams evenly across cluster members', BALANCE_HELP)
+    .option('--dry-run', 'print the moves without making them')
+    .option('--json', 'print a JSON array');
   return command.action(async () => {
     const settings = new Settings(command);
     const moves = await withClient(settings, (client) => client.balanceStreams({ dryRun: settings.flag('dry-run') }));
@@ -156,9 +155,9 @@ const STATUS_HELP = `Examples:
   $ flotilla cluster status -H node1,node2 --json`;
 
 function statusCommand(): Command {
-  const command = clientCommand('status', 'print the members and how they are', STATUS_HELP).option(
+  const command = clientCommand('status', 'show the status of each cluster member', STATUS_HELP).option(
     '--json',
-    'print an array of objects',
+    'print a JSON array',
   );
   return command.action(async () => {
     const settings = new Settings(command);

@@ -5,8 +5,9 @@ import { printResult, tableOf } from '../io/output.js';
 import { contextFilePath, listed, readContexts } from './context-file.js';
 
 const HELP = `
-A context is a cluster and how to call it. They stand in ~/.config/flotilla/config.yaml,
-or below $XDG_CONFIG_HOME, by the long names of the connection options:
+A context stores a cluster's address and credentials. Define contexts in
+~/.config/flotilla/config.yaml (or under $XDG_CONFIG_HOME), using the long names of
+the connection options:
 
   current-context: production
   contexts:
@@ -17,8 +18,8 @@ or below $XDG_CONFIG_HOME, by the long names of the connection options:
     here:
       host: localhost
 
-That in use holds for every command; --context chooses another one for one. What is on
-the command line or in the environment wins.
+Commands use the current context unless you pass --context. Flags and environment
+variables override its values.
 
 Example:
   $ flotilla context use production
@@ -27,14 +28,14 @@ Example:
 /** `flotilla context …`: clusters by name. */
 export function contextCommand(): Command {
   return new Command('context')
-    .description('list the clusters that you have named, and choose one')
+    .description('list and select saved connection settings')
     .addCommand(listCommand())
     .addCommand(useCommand());
 }
 
 function listCommand(): Command {
   return new Command('list')
-    .description('print all contexts, without their secrets; that in use has a *')
+    .description('list contexts without their secrets; * marks the current one')
     .addHelpText('after', HELP)
     .action(async () => {
       const { current, byName } = (await readContexts()) ?? { current: undefined, byName: new Map() };
@@ -50,8 +51,8 @@ function listCommand(): Command {
 
 function useCommand(): Command {
   return new Command('use')
-    .description('have a context hold where none is named')
-    .argument('<name>', 'the context')
+    .description('set the current context')
+    .argument('<name>', 'context name')
     .addHelpText('after', HELP)
     .action(async (name: string) => {
       const path = contextFilePath();

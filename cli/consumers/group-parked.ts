@@ -8,7 +8,7 @@ import { escapeControlsInJson, Output, oneLine, printResult } from '../io/output
 /** `flotilla group parked …`: events that the members of a group could not deal with. */
 export function parkedCommand(): Command {
   return new Command('parked')
-    .description('look at the events that a group has parked, give them to it again, or give them up')
+    .description('list, replay and drop parked events')
     .addCommand(listCommand())
     .addCommand(unparkCommand('replay'))
     .addCommand(unparkCommand('drop'));
@@ -16,21 +16,21 @@ export function parkedCommand(): Command {
 
 function selectingCommand(word: string, description: string, help: string): Command {
   return clientCommand(word, description, help)
-    .argument('<name>', 'the group')
-    .option('--glob <glob>', 'only events of these namespaces; repeatable: any of them (default: all)', collect)
-    .option('-l, --limit <number>', 'end after so many events, from the first on (default: no limit)');
+    .argument('<name>', 'consumer group name')
+    .option('--glob <glob>', 'select events by their original namespace; repeatable (default: all)', collect)
+    .option('-l, --limit <number>', 'maximum number of events, earliest parked first (default: no limit)');
 }
 
-const LIST_HELP = `Each line has the id of the event, the time since when it is parked, the number of
-attempts, the namespace and the reason. --json has the data as well.
+const LIST_HELP = `Each line shows the event id, the time it was parked, the number of attempts, the
+namespace and the reason. --json also includes the data.
 
 Examples:
   $ flotilla group parked list billing
   $ flotilla group parked list billing --glob '/orders/**' --json`;
 
 function listCommand(): Command {
-  const command = selectingCommand('list', 'print parked events, in the order in which they were parked', LIST_HELP);
-  command.option('--json', 'print each event as JSON on a line');
+  const command = selectingCommand('list', 'list parked events, earliest parked first', LIST_HELP);
+  command.option('--json', 'print one JSON object per event');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     const selection = await selectionOf(settings, name);
@@ -60,15 +60,15 @@ function jsonOf({ event, ...parked }: ParkedEvent, isTerminal: boolean): string 
 
 const UNPARKING = {
   replay: {
-    description: 'give parked events to their group again',
-    help: 'They come as if for the first time, and are parked no more, in one step.',
+    description: 'redeliver parked events to their consumer group',
+    help: 'Events are unparked and queued atomically, with their attempt counts reset.',
     would: 'Would replay',
     done: 'Replayed',
     method: 'replayParked',
   },
   drop: {
-    description: 'give parked events up: they are parked no more, and do not come again',
-    help: 'Their copies stay in the stream until retention takes them.',
+    description: 'discard parked events without redelivering them',
+    help: 'The parked copies stay in the stream until retention deletes them.',
     would: 'Would drop',
     done: 'Dropped',
     method: 'dropParked',
@@ -83,9 +83,12 @@ function unparkCommand(word: keyof typeof UNPARKING): Command {
   const command = selectingCommand(
     word,
     description,
-    `${help} Where the outcome is unknown (exit code\n4), run it again: no event counts twice.\n\nExamples:${examples}`,
+    `${help}
+If the outcome is unknown (exit code 4), you can safely run the command again.
+
+Examples:${examples}`,
   );
-  command.option('--dry-run', 'change nothing, and say how many it would be');
+  command.option('--dry-run', 'count the events without changing anything');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     const dryRun = settings.flag('dry-run');

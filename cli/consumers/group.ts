@@ -11,7 +11,7 @@ import { parseGroupStart } from './group-start.js';
 /** `flotilla group …`: consumer groups, whose members share the events of a stream. */
 export function groupCommand(): Command {
   return new Command('group')
-    .description('make, list, change, set back and delete consumer groups; deal with the events that they parked')
+    .description('manage consumer groups and their parked events')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand())
@@ -24,14 +24,14 @@ export function groupCommand(): Command {
 /** What `create` and `set` take. */
 function addSettings(command: Command): Command {
   return addFilterOptions(command)
-    .option('--order <order>', 'namespace: each in its order (default); all: one event at a time; none')
-    .option('--ack-timeout <duration>', 'an event that is not answered for by then comes to another (default: 30s)')
-    .option('--max-deliveries <n>', 'an event that was delivered so often in vain is parked (default: 20)')
-    .option('--backoff <duration>', 'pause before the second attempt, which doubles with each (default: 1s) …')
-    .option('--backoff-max <duration>', '… up to this (default: 5m)')
-    .option('--max-in-flight <n>', 'members hold so many events at most (default: 65536) …')
-    .option('--max-in-flight-per-member <n>', '… and each of them so many (default: 1000)')
-    .option('--json', 'print the group as one object');
+    .option('--order <order>', 'delivery order: namespace (per namespace; default), all (stream order) or none')
+    .option('--ack-timeout <duration>', 'redeliver events not acknowledged within this time (default: 30s)')
+    .option('--max-deliveries <n>', 'park an event after this many failed deliveries (default: 20)')
+    .option('--backoff <duration>', 'initial retry delay, doubled after each attempt (default: 1s)')
+    .option('--backoff-max <duration>', 'maximum retry delay (default: 5m)')
+    .option('--max-in-flight <n>', 'maximum unacknowledged events in total (default: 65536)')
+    .option('--max-in-flight-per-member <n>', 'maximum unacknowledged events per consumer (default: 1000)')
+    .option('--json', 'print the consumer group as JSON');
 }
 
 const SETTINGS = [
@@ -58,24 +58,22 @@ async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start
   };
 }
 
-const START_HELP = `beginning, end, the id of the event behind which it begins, or a TIME: a duration
-before now (ms, s, m, h, d), ISO 8601 or UTC milliseconds, as consume --since takes
-it; then it begins with the first event that was appended at that time or later.`;
+const START_HELP = `beginning, end, an event id to start after, or a time to start at.
+A time is a duration before now (ms, s, m, h, d), ISO 8601 or Unix milliseconds.`;
 
 const CREATE_HELP = `--start is ${START_HELP}
 
+"flotilla consume -g NAME" also creates a consumer group if needed. To see events
+that reached --max-deliveries, run "flotilla group parked list NAME".
+
 Examples:
   $ flotilla group create billing -n '/orders/**'
-  $ flotilla group create audit --order all --start end
-
-flotilla consume -g NAME makes a group that is not there, too. Events that were
-delivered --max-deliveries times in vain are parked: flotilla group parked list NAME
-prints them.`;
+  $ flotilla group create audit --order all --start end`;
 
 function createCommand(): Command {
-  const command = addSettings(clientCommand('create', 'make a group', CREATE_HELP))
-    .argument('<name>', 'the group')
-    .option('--start <where>', 'beginning (default), end, an ID or a TIME');
+  const command = addSettings(clientCommand('create', 'create a consumer group', CREATE_HELP))
+    .argument('<name>', 'consumer group name')
+    .option('--start <where>', 'starting position: beginning (default), end, an event id or a time');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     const start = settings.parsed('start', (text) => parseGroupStart(text));
@@ -85,9 +83,9 @@ function createCommand(): Command {
 }
 
 function listCommand(): Command {
-  const command = clientCommand('list', 'print all groups of a stream', 'Example:\n  $ flotilla group list').option(
+  const command = clientCommand('list', "list a stream's consumer groups", 'Example:\n  $ flotilla group list').option(
     '--json',
-    'print one list',
+    'print a JSON array',
   );
   return command.action(async () => {
     const settings = new Settings(command);
@@ -113,9 +111,13 @@ function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
 }
 
 function showCommand(): Command {
-  const command = clientCommand('show', 'print how far a group is', 'Example:\n  $ flotilla group show billing')
-    .argument('<name>', 'the group')
-    .option('--json', 'print one object');
+  const command = clientCommand(
+    'show',
+    "show a consumer group's settings and progress",
+    'Example:\n  $ flotilla group show billing',
+  )
+    .argument('<name>', 'consumer group name')
+    .option('--json', 'print a JSON object');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -123,18 +125,18 @@ function showCommand(): Command {
   });
 }
 
-const SET_HELP = `What is not named stays as it is; of a filter all terms are replaced together. Where
-the group is stays as it is, too: see flotilla group reset. Members go on by
-themselves, and what they hold comes again.
+const SET_HELP = `Omitted settings are unchanged, but any filter option replaces the whole filter.
+Consumers continue automatically, and unacknowledged events are redelivered.
+To change the position, use "flotilla group reset".
 
 Examples:
   $ flotilla group set billing --ack-timeout 2m
   $ flotilla group set billing -n '/orders/**' -n '/refunds/**'`;
 
 function setCommand(): Command {
-  const command = addSettings(clientCommand('set', 'change the settings of a group', SET_HELP)).argument(
+  const command = addSettings(clientCommand('set', "change a consumer group's settings", SET_HELP)).argument(
     '<name>',
-    'the group',
+    'consumer group name',
   );
   return command.action(async (name: string) => {
     const settings = new Settings(command);
@@ -145,8 +147,9 @@ function setCommand(): Command {
   });
 }
 
-const RESET_HELP = `Members go on from there; what they hold counts no more. --to is
-${START_HELP}
+const RESET_HELP = `Consumers continue from the new position, and deliveries in flight expire.
+
+--to is ${START_HELP}
 
 Examples:
   $ flotilla group reset billing --to beginning
@@ -154,10 +157,10 @@ Examples:
   $ flotilla group reset billing --to 2h`;
 
 function resetCommand(): Command {
-  const command = clientCommand('reset', 'set a group back, or on', RESET_HELP)
-    .argument('<name>', 'the group')
-    .option('--to <where>', 'beginning, end, an ID or a TIME')
-    .option('--json', 'print the group as one object');
+  const command = clientCommand('reset', 'move a consumer group to another position', RESET_HELP)
+    .argument('<name>', 'consumer group name')
+    .option('--to <where>', 'new position: beginning, end, an event id or a time')
+    .option('--json', 'print the consumer group as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     const start = settings.parsed('to', (text) => parseGroupStart(text)) ?? settings.missing('to');
@@ -168,9 +171,9 @@ function resetCommand(): Command {
 function deleteCommand(): Command {
   const command = clientCommand(
     'delete',
-    'delete a group; its members end',
+    'delete a consumer group and disconnect its consumers',
     'Example:\n  $ flotilla group delete billing',
-  ).argument('<name>', 'the group');
+  ).argument('<name>', 'consumer group name');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);

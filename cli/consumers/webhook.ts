@@ -11,7 +11,7 @@ import { parseGroupStart } from './group-start.js';
 /** `flotilla webhook …`: sends the events of a stream to a URL. */
 export function webhookCommand(): Command {
   return new Command('webhook')
-    .description('make, list, change, test, pause and delete webhooks, which send events to a URL')
+    .description('manage webhooks, which send events to a URL')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand())
@@ -27,16 +27,16 @@ export function webhookCommand(): Command {
 /** What `create` and `set` take. */
 function addSettings(command: Command): Command {
   return addFilterOptions(command)
-    .option('--order <order>', 'all: one event at a time (default); namespace: each in its order; none')
-    .option('--format <format>', 'json (default) or cloudevents')
-    .option('--timeout <duration>', 'an attempt may take so long (default: 10s)')
-    .option('--max-deliveries <n>', 'after so many attempts an event is undeliverable (default: 20)')
-    .option('--backoff <duration>', 'pause before the second attempt, which doubles with each (default: 1s) …')
-    .option('--backoff-max <duration>', '… up to this (default: 5m)')
-    .option('--on-undeliverable <what>', 'park: park the event and go on (default); pause: keep it and pause')
-    .option('--max-redirects <n>', 'follow so many redirects (default: 0)')
-    .option('--max-per-minute <n>', 'send so many requests a minute at most (default: 0, no limit)')
-    .option('--json', 'print the webhook as one object');
+    .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none')
+    .option('--format <format>', 'body format: json (default) or cloudevents')
+    .option('--timeout <duration>', 'timeout for each attempt (default: 10s)')
+    .option('--max-deliveries <n>', 'number of attempts before an event is undeliverable (default: 20)')
+    .option('--backoff <duration>', 'initial retry delay, doubled after each attempt (default: 1s)')
+    .option('--backoff-max <duration>', 'maximum retry delay (default: 5m)')
+    .option('--on-undeliverable <what>', 'park (the event; default) or pause (the webhook)')
+    .option('--max-redirects <n>', 'maximum redirects to follow (default: 0)')
+    .option('--max-per-minute <n>', 'maximum requests per minute (default: 0, no limit)')
+    .option('--json', 'print the webhook as JSON');
 }
 
 const SETTINGS = [
@@ -68,20 +68,19 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
   };
 }
 
-const CREATE_HELP = `The receiver checks by the secret that requests come from here: each is signed as
-https://www.standardwebhooks.com has it. The secret is printed this once. --start is as in
-flotilla group create. Nodes send to public addresses only, unless --webhook-allow of
-flotilla serve names others.
+const CREATE_HELP = `Requests are signed as specified at https://www.standardwebhooks.com. The signing
+secret is printed only once. Nodes send only to public addresses unless they were
+started with --webhook-allow. For --start, see "flotilla group create --help".
 
 Example:
   $ flotilla webhook create shop https://shop.example/hook -n '/orders/**' --start end`;
 
 function createCommand(): Command {
-  const command = addSettings(clientCommand('create', 'send events to a URL', CREATE_HELP))
-    .argument('<name>', 'the webhook')
-    .argument('<url>', 'where they go')
-    .option('--start <where>', 'beginning (default), end, an ID or a TIME')
-    .option('--secret <secret>', 'whsec_ and the Base64 of 24 to 64 random bytes (default: one is made)');
+  const command = addSettings(clientCommand('create', 'create a webhook', CREATE_HELP))
+    .argument('<name>', 'webhook name')
+    .argument('<url>', 'target URL')
+    .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
+    .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)');
   return command.action(async (name: string, url: string) => {
     const settings = new Settings(command);
     const start = settings.parsed('start', (text) => parseGroupStart(text));
@@ -95,7 +94,7 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla webhook list';
-  const command = clientCommand('list', 'print all webhooks of a stream', help).option('--json', 'print one list');
+  const command = clientCommand('list', "list a stream's webhooks", help).option('--json', 'print a JSON array');
   return command.action(async () => {
     const settings = new Settings(command);
     const webhooks = await withReader(settings, (client) => client.webhooks());
@@ -110,7 +109,7 @@ function listCommand(): Command {
   });
 }
 
-const SET_HELP = `What is not named stays as it is; of a filter all terms are replaced together.
+const SET_HELP = `Omitted settings are unchanged, but any filter option replaces the whole filter.
 
 Examples:
   $ flotilla webhook set shop --url https://shop.example/new
@@ -118,8 +117,8 @@ Examples:
 
 function setCommand(): Command {
   const command = addSettings(clientCommand('set', 'change the settings of a webhook', SET_HELP))
-    .argument('<name>', 'the webhook')
-    .option('--url <url>', 'where events go');
+    .argument('<name>', 'webhook name')
+    .option('--url <url>', 'target URL');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
@@ -137,38 +136,39 @@ function namedCommand(
   run: (client: FlotillaClient, name: string) => Promise<WebhookInfo>,
 ): Command {
   const command = clientCommand(word, description, `${help}Example:\n  $ flotilla webhook ${word} shop`)
-    .argument('<name>', 'the webhook')
-    .option('--json', 'print the webhook as one object');
+    .argument('<name>', 'webhook name')
+    .option('--json', 'print the webhook as JSON');
   return command.action(async (name: string) => {
     await change(new Settings(command), name, (client) => run(client, name));
   });
 }
 
 function showCommand(): Command {
-  return namedCommand('show', 'print where a webhook sends events, and how far it is', '', (client, name) =>
+  return namedCommand('show', "show a webhook's settings and progress", '', (client, name) =>
     client.webhook(name).info(),
   );
 }
 
 function pauseCommand(): Command {
-  return namedCommand('pause', 'send nothing from now on', '', (client, name) => client.webhook(name).pause());
+  return namedCommand('pause', 'pause a webhook', '', (client, name) => client.webhook(name).pause());
 }
 
 function resumeCommand(): Command {
-  const help = 'It goes on with the event that it paused with, which has all its attempts again.\n\n';
-  return namedCommand('resume', 'go on after a pause', help, (client, name) => client.webhook(name).resume());
+  const help = `Delivery resumes with the pending event, whose attempt count is reset.\n
+`;
+  return namedCommand('resume', 'resume a paused webhook', help, (client, name) => client.webhook(name).resume());
 }
 
-const TEST_HELP = `It is an event that is none of the stream. What comes of it is printed, and the exit
-code is 1 where the target does not take it.
+const TEST_HELP = `The test event is not stored or retried. The command prints the result and exits
+with code 1 if the target does not accept it.
 
 Example:
   $ flotilla webhook test shop`;
 
 function testCommand(): Command {
-  const command = clientCommand('test', 'send a test event, once', TEST_HELP)
-    .argument('<name>', 'the webhook')
-    .option('--json', 'print one object');
+  const command = clientCommand('test', 'send a test event', TEST_HELP)
+    .argument('<name>', 'webhook name')
+    .option('--json', 'print a JSON object');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -178,18 +178,17 @@ function testCommand(): Command {
   });
 }
 
-const ATTEMPTS_HELP = `Each line has the time, the id of the event, the number of the attempt, the status (0:
-no answer), how long it took, and what went wrong or how the answer begins. The last 1,000
-are remembered.
+const ATTEMPTS_HELP = `Each line shows the time, event id, attempt number, HTTP status (0 for no response),
+duration, and the error or start of the response. The last 1,000 attempts are kept.
 
 Example:
   $ flotilla webhook attempts shop -l 10`;
 
 function attemptsCommand(): Command {
-  const command = clientCommand('attempts', 'print the last attempts, the newest first', ATTEMPTS_HELP)
-    .argument('<name>', 'the webhook')
-    .option('-l, --limit <number>', 'end after so many (default: 50)')
-    .option('--json', 'print one list');
+  const command = clientCommand('attempts', 'list recent delivery attempts, newest first', ATTEMPTS_HELP)
+    .argument('<name>', 'webhook name')
+    .option('-l, --limit <number>', 'maximum number of attempts to list (default: 50)')
+    .option('--json', 'print a JSON array');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -203,18 +202,17 @@ function lineOf({ at, eventId, attempt, status, tookMs, error, answer }: Webhook
   return oneLine(`${at.toISOString()}  ${eventId}  ${attempt}  ${status}  ${tookMs} ms  ${error || answer}`).trimEnd();
 }
 
-const ROTATE_HELP = `Requests are signed with the new secret, which is printed this once, and for a while with
-the one before it, so that the receiver can change over. --overlap 0 takes that away at
-once, as for a secret that others have got to know.
+const ROTATE_HELP = `The new secret is printed only once. During the overlap, requests are signed with
+both secrets so that the receiver can switch. If the old one leaked, use --overlap 0.
 
 Example:
   $ flotilla webhook rotate-secret shop --overlap 2d`;
 
 function rotateSecretCommand(): Command {
-  const command = clientCommand('rotate-secret', 'sign with a new secret', ROTATE_HELP)
-    .argument('<name>', 'the webhook')
-    .option('--secret <secret>', 'whsec_ and the Base64 of 24 to 64 random bytes (default: one is made)')
-    .option('--overlap <duration>', 'so long the secrets before it sign, too; 0: not at all (default: 1d)');
+  const command = clientCommand('rotate-secret', "replace a webhook's signing secret", ROTATE_HELP)
+    .argument('<name>', 'webhook name')
+    .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)')
+    .option('--overlap <duration>', 'how long to keep signing with old secrets; 0 to stop now (default: 1d)');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -227,7 +225,7 @@ function rotateSecretCommand(): Command {
 
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla webhook delete shop';
-  const command = clientCommand('delete', 'delete a webhook', help).argument('<name>', 'the webhook');
+  const command = clientCommand('delete', 'delete a webhook', help).argument('<name>', 'webhook name');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);

@@ -3,13 +3,13 @@ import type { BackupAllOptions, BackupOptions, BackupRun, BackupSummary } from '
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
 import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
 
-const HELP = `From any node, up to what is committed. Where it is interrupted, what is there is a
-whole backup of fewer events, and the next run goes on from there. Check a backup
-with flotilla restore --verify-only.
+const HELP = `Copies committed events from any node while clients keep writing. An interrupted run
+leaves a valid backup, which the next run continues. To check a backup, run
+"flotilla restore --verify-only".
 
-With --all each stream has a folder of its own, NAME@ and the first digits of its
-incarnation: a stream that was deleted and made anew begins another one. Where one
-stream fails the others are backed up all the same, and the exit code is 1.
+With --all, each stream gets a subdirectory named NAME@ plus the start of its
+incarnation, so a recreated stream gets a new one. If one stream fails, the others
+are still backed up, and the exit code is 1.
 
 Examples:
   $ flotilla backup /backups/orders
@@ -18,14 +18,10 @@ Examples:
 
 /** `flotilla backup`: a stream's log, into a directory. */
 export function backupCommand(): Command {
-  const command = clientCommand('backup', 'back a stream up, while it is used', HELP)
-    .argument(
-      '<directory>',
-      'a new or empty one, or that of an earlier backup, to which what is new is added',
-      nonEmpty,
-    )
-    .option('--all', 'every stream of the cluster, not only that of --stream')
-    .option('--json', 'print one object; with --all one a line for each stream');
+  const command = clientCommand('backup', 'create or update a backup from a running cluster', HELP)
+    .argument('<directory>', 'a new or empty directory, or an existing backup to update', nonEmpty)
+    .option('--all', 'back up all streams')
+    .option('--json', 'print one JSON object per stream');
   return command.action(async (directory: string) => {
     const settings = new Settings(command);
     if (settings.flag('all')) {

@@ -6,15 +6,15 @@ import type { DumpEnd } from '../../src/offline/index.js';
 import { addDirectoryOptions, clientCommand, nodesMeant, Settings, streamOf, withReader } from '../io/options.js';
 import { Output, warn } from '../io/output.js';
 
-const HELP = `The first line names the stream and its incarnation, each further one is an event
-in its JSON form. Nodes that hold the same events print the same bytes. Without
---host and --port it reads the directory of a stopped node, up to what that node
-knew to be committed; with them it asks a node that runs, up to what a majority
-confirms. --through lets nodes be compared that stopped at different ends.
+const HELP = `Prints a header with the stream's name and incarnation, then one JSON line per event.
+Replicas with the same events produce identical output.
 
-Events that retention has given up are not in it, also where a node still stores
-them, nor are those of the system's namespaces (/$…): it is what a consumer of
-everything gets. This version writes none; a gap in the counters would tell of them.
+By default, reads a stopped node's directory up to its last known commit. With --host
+or --port, reads a running node up to a position confirmed by a majority. Use
+--through to compare replicas that end at different positions.
+
+Omits events deleted by retention and events in the system namespaces (/$dead,
+/$parked and /$status). System events show up as gaps in the ids.
 
 Examples:
   $ flotilla dump -d /var/lib/flotilla -A 3 | sha256sum
@@ -23,10 +23,10 @@ Examples:
 /** `flotilla dump`: one copy of a stream in a form that compares byte by byte. */
 export function dumpCommand(): Command {
   const command = addDirectoryOptions(
-    clientCommand('dump', "print a node's copy of a stream, to compare it with another's", HELP),
+    clientCommand('dump', 'print one replica of a stream, for comparison or rescue', HELP),
   )
-    .option('--through <event>', 'end with this event: its counter, or its id')
-    .option('--raft-group <number>', 'read the stream from this folder of groups/, without the catalogue');
+    .option('--through <event>', 'last event to include, as a counter or an id')
+    .option('--raft-group <number>', 'read this Raft group from groups/ without using the catalogue');
   return command.action(async () => {
     const settings = new Settings(command);
     const through = settings.parsed('through', endOf);

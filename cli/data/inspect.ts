@@ -5,15 +5,15 @@ import { alignedLines, printResult, sizeText, withProgress } from '../io/output.
 
 /** `flotilla inspect`: what a stopped node has on disk. */
 export function inspectCommand(): Command {
-  const command = addDirectoryOptions(new Command('inspect').description('show what a stopped node has on disk'))
-    .option('--json', 'print an array of objects')
+  const command = addDirectoryOptions(new Command('inspect').description("show a stopped node's on-disk state"))
+    .option('--json', 'print a JSON array')
     .addHelpText(
       'after',
       `
-Reads the small files of each node and the segments that are open; flotilla verify
-reads everything. Changes nothing. Sizes are those of the files. A checkpoint is the
-stream's state before a segment's first record, as of the index and term shown; there
-is none before record 1, and none yet where that was not known to be committed.
+Reads metadata and open segments without changing them. To check all data, use
+"flotilla verify". Sizes are file sizes. A checkpoint is the stream's state just
+before a segment, at the index and term shown. There is no checkpoint before
+record 1, or at a position not yet known to be committed.
 
 Examples:
   $ flotilla inspect

@@ -8,19 +8,17 @@ import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io
 import { EXIT, printResult, sizeText, withProgress } from '../io/output.js';
 import { eventsText, nonEmpty } from './backup.js';
 
-const HELP = `With --data-dir and --actor-id a node is made, the only member of a NEW cluster.
-Start it with the same directory and actor id; further nodes join it with
---peer-addr, and get everything. With --into a running cluster gets a new stream,
-which nobody can read before all of it is there.
+const HELP = `With --data-dir and --actor-id, creates the only member of a NEW cluster. Start it
+with the same options, then add nodes with --peer-addr. A single-stream backup becomes
+the stream "default". A backup made with --all restores each stream under its name.
 
-The directory of flotilla backup --all makes a new cluster with all streams under
-their names; the backup of one stream becomes the stream "default" there.
+With --into, creates a stream in a running cluster. The stream is not readable until
+the restore is complete.
 
-Either way events keep their ids, times and parents, and groups go on where they
-were; the stream gets a new incarnation.
+Event ids, timestamps, parents and consumer group positions are preserved. The stream
+gets a new incarnation.
 
-A time is a duration before now (90s, 15m, 2h, 7d) or ISO 8601, in UTC where it
-names no zone.
+A time is a duration before now (90s, 15m, 2h, 7d) or ISO 8601 (UTC by default).
 
 Examples:
   $ flotilla restore /backups/orders --verify-only
@@ -30,23 +28,19 @@ Examples:
 
 /** `flotilla restore`: of a backup, a node, or a stream of a running cluster. */
 export function restoreCommand(): Command {
-  const command = clientCommand(
-    'restore',
-    'make of a backup a new cluster, or a stream of a running one; or check it',
-    HELP,
-  )
-    .argument('<backup>', 'the directory of the backup', nonEmpty)
-    .option('-d, --data-dir <dir>', 'where the node is made (default: .flotilla)')
-    .option('-A, --actor-id <id>', 'its actor id')
-    .option('--into <stream>', 'make a new stream of this name, in the cluster that --host names')
-    .option('--replicas <count>', 'with --into: how many nodes have it (default: 3, or as many as there are)')
+  const command = clientCommand('restore', 'restore a backup as a new cluster or stream, or verify it', HELP)
+    .argument('<backup>', 'backup directory', nonEmpty)
+    .option('-d, --data-dir <dir>', 'data directory for the new node (default: .flotilla)')
+    .option('-A, --actor-id <id>', 'actor id for the new node')
+    .option('--into <stream>', 'restore as a new stream in a running cluster')
+    .option('--replicas <count>', 'number of replicas, with --into (default: 3, or all nodes if fewer)')
     .option(
       '--through <point>',
-      'end with the batch of this event (an id, or a counter), or before the first one after this time',
+      'restore through the batch that contains this event (id or counter), or up to this time',
     )
     .option('--advertise <address>', 'deprecated: pass it to the server instead')
-    .option('--verify-only', 'read and check everything, make nothing')
-    .option('--json', 'print one object');
+    .option('--verify-only', 'verify the backup without restoring it')
+    .option('--json', 'print a JSON object');
   return command.action(async (backup: string) => {
     const settings = new Settings(command);
     const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));

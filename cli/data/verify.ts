@@ -5,17 +5,14 @@ import { EXIT, printResult, withProgress } from '../io/output.js';
 
 /** `flotilla verify`: whether all that a stopped node has on disk is what was written. */
 export function verifyCommand(): Command {
-  const command = addDirectoryOptions(
-    new Command('verify').description('read all that a stopped node has on disk, and name every damage'),
-  )
-    .option('--json', 'print an array of objects')
+  const command = addDirectoryOptions(new Command('verify').description("check a stopped node's data for corruption"))
+    .option('--json', 'print a JSON array')
     .addHelpText(
       'after',
       `
-Every record, header, footer, marker and hard state, and how they fit together.
-Changes nothing, and needs space for one segment in the system's temporary folder.
-Exit code 0: all is sound. 1: something is damaged; each damage is named with its
-file, its records and what to do.
+Checks every record and metadata file without changing them. Needs room for about two
+segments in the temporary directory. Exits with 0 if the data is intact. Otherwise,
+lists each corrupt file with the affected records and a remedy, and exits with 1.
 
 Examples:
   $ flotilla verify

@@ -22,33 +22,32 @@ const HELP = `Examples:
   $ flotilla consume --last 10 -t
   $ flotilla consume -t -g billing -n '/orders/**'
 
-Without -t it ends at the end of the stream as of its start. Of several bounds
-all hold, in either direction. TIME is a duration before now (ms, s, m, h, d),
-ISO 8601 (UTC where it names no zone) or UTC milliseconds; it goes by log time,
-the latest timestamp so far, which never goes back.
+Without -t, reads the events that exist when the command starts. All range options
+apply together, in either direction. A time is a duration before now (ms, s, m, h, d),
+ISO 8601 (UTC by default) or Unix milliseconds. It refers to log time, which, unlike
+event timestamps, does not go backwards.
 
-With -g a group that is not there yet begins where -s, --since or --from-now says,
-else with the first event; one that is there goes on where it is, with its own filter.
-Another one than that is refused.`;
+With -g, a new consumer group starts at -s, --since or --from-now, or else at the first
+event. An existing one keeps its position and filter, and a different filter is an error.`;
 
 /** `flotilla consume`: events to stdout. */
 export function consumeCommand(): Command {
-  const command = addFilterOptions(clientCommand('consume', 'print events', HELP))
-    .option('--channel <name>', 'only what this channel selects, in place of the options above')
-    .option('-s, --start-after <id>', 'begin behind this id (25 digits, or COUNTER.ACTOR)')
-    .option('--start-at <id>', 'begin with this id')
+  const command = addFilterOptions(clientCommand('consume', 'read events and print them', HELP))
+    .option('--channel <name>', 'use a saved filter instead of the filter options')
+    .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
+    .option('--start-at <id>', 'start at this id, inclusive')
     .option('--end-before <id>', 'end before this id')
-    .option('--end-at <id>', 'end with this id')
-    .option('--since <time>', 'only what was appended at this time or later')
-    .option('--until <time>', 'only what was appended earlier than this')
-    .option('--backwards', 'newest first')
-    .option('--last <number>', 'begin with the last so many')
-    .option('--from-now', 'with -t: only what comes from now on')
-    .option('-l, --limit <number>', 'end after so many events (0: no limit)')
-    .option('-t, --tail', 'go on with new events')
-    .option('--non-durable', 'with -t: also events that are not stored, as they come; they have no id')
-    .option('--json', 'print each event as JSON on a line')
-    .option('-g, --group <name>', 'share the events with the other members of this group, and acknowledge them');
+    .option('--end-at <id>', 'end at this id, inclusive')
+    .option('--since <time>', 'only events appended at or after this time')
+    .option('--until <time>', 'only events appended before this time')
+    .option('--backwards', 'read the newest events first')
+    .option('--last <number>', 'start with the last N matching events')
+    .option('--from-now', 'skip existing events; requires -t')
+    .option('-l, --limit <number>', 'maximum number of events (0 for no limit)')
+    .option('-t, --tail', 'keep waiting for new events')
+    .option('--non-durable', 'also receive non-durable events, which have no id; requires -t')
+    .option('--json', 'print one JSON object per event')
+    .option('-g, --group <name>', 'join this consumer group and acknowledge the printed events');
   return command.action(async () => {
     const settings = new Settings(command);
     const job = await jobOf(settings);

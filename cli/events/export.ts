@@ -6,8 +6,8 @@ import { Output, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
 import { type ConsumeJob, runConsume } from './consume.js';
 
-const HELP = `Ends at the end of the stream as of its start. The lines are those of
-flotilla consume --json; flotilla import takes them in.
+const HELP = `Exports the events that exist when the command starts, in the format of
+"flotilla consume --json". Load them with "flotilla import".
 
 Examples:
   $ flotilla export -o all.jsonl
@@ -15,9 +15,9 @@ Examples:
 
 /** `flotilla export`: events as JSON, one per line. */
 export function exportCommand(): Command {
-  const command = addFilterOptions(clientCommand('export', 'write events as JSON, one per line', HELP))
-    .option('-s, --start-after <id>', 'begin behind this id (25 digits, or COUNTER.ACTOR)')
-    .option('-o, --output <file>', 'where to (default: stdout); a file is there only when it is complete');
+  const command = addFilterOptions(clientCommand('export', 'export events as JSON lines', HELP))
+    .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
+    .option('-o, --output <file>', 'output file, which appears only when complete (default: stdout)');
   return command.action(async () => {
     const settings = new Settings(command);
     const job: ConsumeJob = {

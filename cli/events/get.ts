@@ -4,17 +4,17 @@ import { clientCommand, Settings, withReader } from '../io/options.js';
 import { Output } from '../io/output.js';
 import { printerFor } from './event-printer.js';
 
-const HELP = `Examples:
-  $ flotilla get 12345.1
-  $ flotilla get 0000000000000000000100001 --json
+const HELP = `Exits with code 1 if an event is not found.
 
-Exit code 1 where the stream has no event of that id.`;
+Examples:
+  $ flotilla get 12345.1
+  $ flotilla get 0000000000000000000100001 --json`;
 
 /** `flotilla get`: events by their ids, to stdout, in this order, up to the first that there is not. */
 export function getCommand(): Command {
-  const command = clientCommand('get', 'print events by their ids', HELP)
-    .argument('<id...>', '25 digits, or COUNTER.ACTOR')
-    .option('--json', 'print each event as JSON on a line');
+  const command = clientCommand('get', 'print events by id', HELP)
+    .argument('<id...>', 'event ids (25 digits, or COUNTER.ACTOR)')
+    .option('--json', 'print one JSON object per event');
   return command.action(async (ids: readonly string[]) => {
     const settings = new Settings(command);
     for (const id of ids) settings.checkedArgument('id', () => parseEventId(id, 'id'));

@@ -17,14 +17,12 @@ import { untilInterrupted } from '../server/stop-requests.js';
 import { isCallFull, LineCalls } from './line-calls.js';
 import { bytesUntil, JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines } from './lines.js';
 
-const HELP = `Events get new ids and times. The id of a parent becomes the new id of that event,
-where it came earlier in the same import; where it did not, the parent is left out
-and counted. Batches are appended one after the other: on a failure everything up
-to the line that it names is imported, and nothing after that. An event whose parent
-is in the batch that waits begins a new one, for a parent's new id is known when its
-batch is acknowledged: a chain, each event the parent of the next, is imported one
-event a call, at one round trip each (not so with --keep-parents). For a copy that keeps
-ids and times, see flotilla backup.
+const HELP = `Events get new ids and timestamps. To preserve them, use "flotilla backup" instead.
+If an import fails, it reports the last imported line.
+
+A parent id is remapped if the parent appears earlier in the import. Otherwise it is
+dropped and counted. An event must wait for its parent's new id, so a long chain
+takes one round trip per event unless you use --keep-parents.
 
 Examples:
   $ flotilla export -n '/orders/**' -o orders.jsonl
@@ -33,11 +31,11 @@ Examples:
 
 /** `flotilla import`: events of an export into a stream. */
 export function importCommand(): Command {
-  const command = clientCommand('import', 'append the events of an export', HELP)
-    .argument('[file]', 'what flotilla export wrote, one event in JSON per line; - or nothing: stdin')
-    .option('-n, --namespace <glob>', 'only events whose namespace it matches')
-    .option('--keep-parents', 'leave the ids of parents as they are in the file')
-    .option('--dry-run', 'check every line, append nothing');
+  const command = clientCommand('import', 'append events from an export', HELP)
+    .argument('[file]', 'file of JSON lines, or - for stdin (default: stdin)')
+    .option('-n, --namespace <glob>', 'import only matching namespaces')
+    .option('--keep-parents', 'keep parent ids unchanged')
+    .option('--dry-run', 'validate the input without appending');
   return command.action(async (path: string | undefined) => {
     const settings = new Settings(command);
     const job = {

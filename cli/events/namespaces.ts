@@ -3,24 +3,20 @@ import { compileGlob } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { escapeControls, escapeControlsInJson, Output } from '../io/output.js';
 
-const HELP = `Examples:
+const HELP = `Counts cover the retained events known to the responding node.
+
+Examples:
   $ flotilla namespaces
   $ flotilla namespaces '/food/**' --limit 20
-  $ flotilla namespaces --after /food/lunch --json
-
-Counts are of the events that are there now, as the node that answers knows them.`;
+  $ flotilla namespaces --after /food/lunch --json`;
 
 /** `flotilla namespaces`: what a stream holds, by namespace. */
 export function namespacesCommand(): Command {
-  const command = clientCommand(
-    'namespaces',
-    'list namespaces, with the number of their events and the first and last id',
-    HELP,
-  )
-    .argument('[glob]', "namespaces to list (default: /**/*, which is everything but the system's)")
-    .option('--after <namespace>', 'begin behind this namespace')
-    .option('-l, --limit <number>', 'end after so many namespaces (0: no limit)')
-    .option('--json', 'print each as JSON on a line');
+  const command = clientCommand('namespaces', 'list namespaces with their event counts and first and last ids', HELP)
+    .argument('[glob]', 'namespaces to list (default: all except system namespaces)')
+    .option('--after <namespace>', 'start after this namespace')
+    .option('-l, --limit <number>', 'maximum number of namespaces (0 for no limit)')
+    .option('--json', 'print one JSON object per namespace');
   return command.action(async (glob: string | undefined) => {
     const settings = new Settings(command);
     if (glob !== undefined) settings.checkedArgument('glob', () => compileGlob(glob, 'glob'));

@@ -10,30 +10,30 @@ import { untilInterrupted } from '../server/stop-requests.js';
 import { callsOf, LineCalls } from './line-calls.js';
 import { bytesUntil, JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput } from './lines.js';
 
-const HELP = `Examples:
+const HELP = `Prints each event's id once a majority has it on disk. Events given with -d form one
+atomic batch. --stdin and --ndjson stop at the first rejected line and report it on
+stderr. Earlier lines are appended, and later ones are not.
+
+Examples:
   $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
   $ flotilla -H node1,node2 -p 3000 produce -n /orders -d first -d second
   $ flotilla produce -n /users/ann -d "Ann signed up" --if-none /users/ann
-  $ git log --format=%s | flotilla produce -n /git/commits --stdin
-
-Prints the id of each event on its line. -d: all events at once, or none. An
-event is there when its id is printed: on the disks of a majority. --stdin and
---ndjson end at the first line that is refused, which stderr names: all before it
-are there, and nothing after that.`;
+  $ git log --format=%s | flotilla produce -n /git/commits --stdin`;
 
 /** `flotilla produce`: events from the command line, or from stdin. */
 export function produceCommand(): Command {
   const command = clientCommand('produce', 'append events', HELP)
     .option('-n, --namespace <namespace>', 'namespace of the events')
-    .option('-d, --data <text>', 'data of an event; repeatable; without it one event without data', collect)
-    .option('--if-none <glob>', 'append only if no event is in these namespaces; repeatable: in none of them', collect)
-    .option('--after <id>', 'with --if-none: only events behind this one count')
-    .option('--non-durable', 'not stored: only for those who are listening now, as consume -t --non-durable does')
+    .option('-d, --data <text>', 'event data; repeat for more events (default: one empty event)', collect)
+    .option('--if-none <glob>', 'append only if no existing event matches this glob; repeatable', collect)
+    .option('--after <id>', 'apply --if-none only to events after this id')
+    .option('--non-durable', 'send to current subscribers without storing (see consume --non-durable)')
     .option('-P, --parent <id>', 'id of the event that caused these (25 digits, or COUNTER.ACTOR)')
-    .option('--stdin', 'one event per line of stdin')
+    .option('--stdin', 'append one event per line of stdin')
     .option(
       '--ndjson',
-      'one event in JSON per line of stdin: namespace, data or dataBase64, parentId, type, contentType, metadata',
+      'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, contentType ' +
+        'and metadata',
     );
   return command.action(async () => {
     const settings = new Settings(command);

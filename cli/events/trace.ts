@@ -5,23 +5,22 @@ import { parseEventId } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { escapeControlsInJson, Output, oneLine, warn } from '../io/output.js';
 
-const HELP = `Examples:
+const HELP = `Follows parent ids (see produce -P). Each line shows the id, the time since the first
+event, the namespace and the type. Exits with code 1 if the event is not found.
+
+Examples:
   $ flotilla trace 12345.1
   $ flotilla trace 12345.1 --depth 2
-  $ flotilla trace 12345.1 --up
-
-An event is caused by the one that its parent id names (produce -P). Each line has
-the id, the time since the first event, the namespace and the type. Exit code 1
-where the stream has no event of that id.`;
+  $ flotilla trace 12345.1 --up`;
 
 /** `flotilla trace`: what an event caused, as a tree, or what caused it. */
 export function traceCommand(): Command {
-  const command = clientCommand('trace', 'print what an event caused, as a tree, or what caused it', HELP)
-    .argument('<id>', '25 digits, or COUNTER.ACTOR')
-    .option('--up', 'print what caused the event, from the first cause that there is')
-    .option('--depth <number>', 'how many steps to go from the event (default: all)')
-    .option('-l, --limit <number>', 'end after so many events (default: 10,000, which is the most)')
-    .option('--json', 'print each event as JSON on a line, in the order of the stream');
+  const command = clientCommand('trace', "show an event's descendants or ancestors", HELP)
+    .argument('<id>', 'event id (25 digits, or COUNTER.ACTOR)')
+    .option('--up', 'show ancestors instead of descendants, oldest first')
+    .option('--depth <number>', 'maximum number of levels (default: all)')
+    .option('-l, --limit <number>', 'maximum number of events, up to 10,000 (default: 10,000)')
+    .option('--json', 'print one JSON object per event, in stream order');
   return command.action(async (id: string) => {
     const settings = new Settings(command);
     settings.checkedArgument('id', () => parseEventId(id, 'id'));

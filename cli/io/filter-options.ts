@@ -8,13 +8,13 @@ export function addFilterOptions(command: Command): Command {
   return command
     .option(
       '-n, --namespace <glob>',
-      'only these namespaces; repeatable: any of them (default: /**/*, which is everything)',
+      'include matching namespaces; repeatable (default: all except system namespaces)',
       collect,
     )
-    .option('--exclude <glob>', 'not these namespaces; repeatable: none of them', collect)
-    .option('--type <type>', 'only events of this type; repeatable: of any of them', collect)
-    .option('--where <term>', 'only where this holds, such as "data.total >= 100"; repeatable: all of them', collect)
-    .option('--ignore-case', 'compare namespaces without regard to case');
+    .option('--exclude <glob>', 'exclude matching namespaces; repeatable', collect)
+    .option('--type <type>', 'include events of this type; repeatable', collect)
+    .option('--where <term>', 'require a condition, such as "data.total >= 100"; repeatable', collect)
+    .option('--ignore-case', 'match namespaces case-insensitively');
 }
 
 /** What they select; a wrong command line ends here. */

@@ -11,26 +11,23 @@ import { EXIT } from './output.js';
 
 /** What every client command takes, before or after its word. */
 export const COMMON_OPTIONS: readonly Option[] = [
-  new Option(
-    '-H, --host <host>',
-    'a node, or a comma list of HOST[:PORT]; the others are learned (default: localhost)',
-  ),
-  new Option('-p, --port <port>', 'port of hosts that name none (default: 3000)'),
-  new Option('--stream <name>', 'stream (default: default)'),
-  new Option('--api-key <key>', 'who calls, where the cluster has a key'),
-  new Option('--token <token>', 'the same, with a token (flotilla token create)'),
-  new Option('--ca <file>', "certificate of the authority that vouches for the nodes (default: the system's)"),
-  new Option('--cluster-key <file>', "the cluster's own key, in place of both: everything is allowed"),
-  new Option('--context <name>', 'a cluster by the name that you gave it (flotilla context --help)'),
-  new Option('-v, --verbose', 'say more'),
+  new Option('-H, --host <host>', 'comma-separated HOST[:PORT] list; other nodes are discovered (default: localhost)'),
+  new Option('-p, --port <port>', 'port for hosts given without one (default: 3000)'),
+  new Option('--stream <name>', 'stream to use (default: default)'),
+  new Option('--api-key <key>', 'authenticate with an API key'),
+  new Option('--token <token>', 'authenticate with a token (see flotilla token create)'),
+  new Option('--ca <file>', "CA certificate for verifying nodes (default: the system's)"),
+  new Option('--cluster-key <file>', 'connect with the cluster key, which grants full access and replaces --ca'),
+  new Option('--context <name>', 'use saved connection settings (see flotilla context)'),
+  new Option('-v, --verbose', 'print more detail'),
 ].map((option) => option.helpGroup('Connection:'));
 
 const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
 
 export const ENVIRONMENT_HELP = `
-Each option is also an environment variable, ${ENVIRONMENT_PREFIX}<OPTION> (--start-after:
-${ENVIRONMENT_PREFIX}START_AFTER; -d is a comma list there). A flag beats the environment; an
-empty variable counts as none.`;
+You can set any option through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
+is ${ENVIRONMENT_PREFIX}START_AFTER. Separate repeated values with commas. Flags override
+the environment, and empty variables are ignored.`;
 
 /** A command whose options may stand in the environment; `help` follows their list. */
 export function environmentCommand(name: string, description: string, help: string): Command {
@@ -274,7 +271,7 @@ export async function withReader<Result>(...args: Parameters<typeof withClient<R
 export function addDirectoryOptions(command: Command): Command {
   return command
     .option('-d, --data-dir <dir>', 'the data directory of a stopped node (default: .flotilla)')
-    .option('-A, --actor-id <id>', 'which node, where the directory holds several');
+    .option('-A, --actor-id <id>', 'node to read, if the directory contains several');
 }
 
 export function dataDirOf(settings: Settings): string {

@@ -20,7 +20,7 @@ import { stopRequest } from './stop-requests.js';
 
 /** `flotilla serve`: its options are the table of src/node/config; its action ends the process. */
 export function serveCommand(): Command {
-  const command = new Command('serve').description('start a server (also what `flotilla` alone does)');
+  const command = new Command('serve').description('start a server (the default command)');
   for (const name of OPTION_NAMES) command.addOption(commanderOption(name));
   return command.addHelpText('after', HELP_AFTER).action(async () => {
     process.exit(await serve(flagsOf(command)));
@@ -28,10 +28,11 @@ export function serveCommand(): Command {
 }
 
 const HELP_AFTER = `
-Sizes take KiB, MiB, GiB; durations ms, s, m, h, d. Each option is also an
-environment variable (--data-dir: ${environmentName('data-dir')}; repeatable
-ones are comma lists) and a key of the --config file. A flag beats the
-environment beats the file.
+Size units are KiB, MiB and GiB. Duration units are ms, s, m, h and d.
+
+You can also set any option in the --config file or the environment; for example,
+--data-dir is ${environmentName('data-dir')}. In variables, separate repeated values
+with commas. Flags override the environment, which overrides the file.
 
 Examples:
   $ flotilla

@@ -4,8 +4,8 @@ import { environmentCommand, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { endWithNpm } from './stop-requests.js';
 
-const HELP = `Exits with 1 where a property did not hold, after printing the seed, the step,
-the property, and the command that shows it again.
+const HELP = `If an invariant fails, prints the seed, the step and a command to reproduce the
+failure, and exits with code 1.
 
 Examples:
   $ flotilla sim --seeds 1..100
@@ -21,17 +21,10 @@ interface SeedRange {
 
 /** `flotilla sim`: the whole server on simulated disks, networks and clocks. */
 export function simCommand(): Command {
-  const command = environmentCommand(
-    'sim',
-    'run the server on simulated disks, networks and clocks, and check what it promises',
-    HELP,
-  )
-    .option('--seed <n>', 'one seed: the same number gives the same history')
-    .option('--seeds <a..b>', 'all seeds from a to b (default: 1..10)')
-    .option(
-      '--steps <n>',
-      'events to handle in each, before the faults end and the cluster has to recover (default: 20000)',
-    )
+  const command = environmentCommand('sim', 'test the server on simulated disks, networks and clocks', HELP)
+    .option('--seed <n>', 'run one seed; the same seed always gives the same history')
+    .option('--seeds <a..b>', 'run a range of seeds (default: 1..10)')
+    .option('--steps <n>', 'steps per seed before faults stop and the cluster must recover (default: 20000)')
     .option('--json', 'print one JSON object per seed')
     .hook('preAction', endWithNpm);
   return command.action(async () => {

@@ -8,24 +8,24 @@ import { printResult, tableOf } from '../io/output.js';
 /** `flotilla channel …`: filters that have a name on a stream. */
 export function channelCommand(): Command {
   return new Command('channel')
-    .description('make, list, show and delete channels: filters that have a name')
+    .description('create, list, show and delete channels (named filters)')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand())
     .addCommand(deleteCommand());
 }
 
-const CREATE_HELP = `Example:
-  $ flotilla channel create big-orders -n '/orders/**' --where 'data.total >= 1000'
-  $ flotilla consume -t --channel big-orders
+const CREATE_HELP = `Every reader of a channel receives all matching events. To change a channel, delete
+and recreate it, which ends its open reads.
 
-Everybody who reads by a channel gets all that it selects. A channel does not
-change: delete it and make it anew, which ends the reads by it.`;
+Example:
+  $ flotilla channel create big-orders -n '/orders/**' --where 'data.total >= 1000'
+  $ flotilla consume -t --channel big-orders`;
 
 function createCommand(): Command {
-  const command = addFilterOptions(clientCommand('create', 'make a channel', CREATE_HELP))
-    .argument('<name>', 'the channel')
-    .option('--json', 'print the channel as one object');
+  const command = addFilterOptions(clientCommand('create', 'create a channel', CREATE_HELP))
+    .argument('<name>', 'channel name')
+    .option('--json', 'print the channel as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -36,7 +36,7 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla channel list';
-  const command = clientCommand('list', 'print all channels of a stream', help).option('--json', 'print one list');
+  const command = clientCommand('list', "list a stream's channels", help).option('--json', 'print a JSON array');
   return command.action(async () => {
     const settings = new Settings(command);
     const channels = await withReader(settings, (client) => client.channels());
@@ -48,9 +48,9 @@ function listCommand(): Command {
 
 function showCommand(): Command {
   const help = 'Example:\n  $ flotilla channel show big-orders';
-  const command = clientCommand('show', 'print what a channel selects', help)
-    .argument('<name>', 'the channel')
-    .option('--json', 'print one object');
+  const command = clientCommand('show', "show a channel's filter", help)
+    .argument('<name>', 'channel name')
+    .option('--json', 'print a JSON object');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -60,8 +60,8 @@ function showCommand(): Command {
 
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla channel delete big-orders';
-  const command = clientCommand('delete', 'delete a channel; the reads by it end', help);
-  return command.argument('<name>', 'the channel').action(async (name: string) => {
+  const command = clientCommand('delete', 'delete a channel and end its open reads', help);
+  return command.argument('<name>', 'channel name').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
     await withClient(settings, (client) => client.channel(name).delete());

@@ -29,7 +29,7 @@ import { printResult, tableOf, withProgress } from '../io/output.js';
 /** `flotilla stream …`: which streams there are, what they hold, how much is kept, and what events have to be. */
 export function streamCommand(): Command {
   return new Command('stream')
-    .description('make, list, show and delete streams, and change what one keeps and takes in')
+    .description('create, list, show, configure and delete streams')
     .addCommand(createCommand())
     .addCommand(listCommand())
     .addCommand(showCommand())
@@ -37,15 +37,17 @@ export function streamCommand(): Command {
     .addCommand(deleteCommand());
 }
 
-const CREATE_HELP = `Each stream has its own order, ids, groups and channels. Examples:
+const CREATE_HELP = `Each stream has its own order, ids, consumer groups and channels.
+
+Examples:
   $ flotilla stream create orders
   $ flotilla stream create logs --replicas 1 --max-age 7d
   $ flotilla produce --stream orders -n /orders/1 -d '{"total":20}'`;
 
 function createCommand(): Command {
-  const command = addSettings(clientCommand('create', 'make a stream', CREATE_HELP).argument('<name>', 'the stream'))
-    .option('--replicas <n>', 'how many nodes have it (default: 3, or as many as there are)')
-    .option('--json', 'print the stream as one object');
+  const command = addSettings(clientCommand('create', 'create a stream', CREATE_HELP).argument('<name>', 'stream name'))
+    .option('--replicas <n>', 'number of replicas (default: 3, or all nodes if fewer)')
+    .option('--json', 'print the stream as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -60,7 +62,7 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla stream list';
-  const command = clientCommand('list', 'print all streams of the cluster', help).option('--json', 'print one list');
+  const command = clientCommand('list', 'list streams', help).option('--json', 'print a JSON array');
   return command.action(async () => {
     const settings = new Settings(command);
     const streams = await withReader(settings, (client) => client.streams());
@@ -70,16 +72,16 @@ function listCommand(): Command {
   });
 }
 
-const DELETE_HELP = `All its events, groups and channels go, on every node; there is no way back.
-Asks on a terminal whether that is meant; elsewhere --yes says so.
+const DELETE_HELP = `Permanently deletes the stream's events, consumer groups, channels and webhooks on all
+nodes. Asks for confirmation on a terminal, and otherwise requires --yes.
 
 Example:
   $ flotilla stream delete orders --yes`;
 
 function deleteCommand(): Command {
-  const command = clientCommand('delete', 'delete a stream with all that it holds', DELETE_HELP)
-    .argument('<name>', 'the stream')
-    .option('--yes', 'do not ask');
+  const command = clientCommand('delete', 'delete a stream and all its data', DELETE_HELP)
+    .argument('<name>', 'stream name')
+    .option('--yes', 'skip the confirmation prompt');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
@@ -115,9 +117,9 @@ const SHOW_HELP = `Examples:
   $ flotilla stream show -H node2 --json`;
 
 function showCommand(): Command {
-  const command = clientCommand('show', 'print what a stream holds, where it is, and how much is kept', SHOW_HELP)
-    .argument('[name]', 'the stream (default: that of --stream)')
-    .option('--json', 'print one object');
+  const command = clientCommand('show', "show a stream's size, replicas and settings", SHOW_HELP)
+    .argument('[name]', 'stream name (default: --stream)')
+    .option('--json', 'print a JSON object');
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
     const ask = (client: FlotillaClient): Promise<StreamInfo> =>
@@ -132,12 +134,11 @@ const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
 
 const COUNT_UNITS: Units = new Map([['', 1]]);
 
-const SET_HELP = `What is not named stays as it is. Older events are not delivered from then on, on
-no node; their disk space is free as soon as a whole segment of the log holds none
-that are kept. There is no way back: what was removed is gone.
+const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
+replicas. Disk space is freed once a whole segment has expired.
 
-Events whose namespace matches GLOB are refused from then on unless their data is JSON
-that the schema in FILE allows (JSON Schema 2020-12); those that are there stay.
+With --schema GLOB=FILE, new events that match GLOB must contain JSON that satisfies
+the JSON Schema (2020-12) in FILE. Existing events are not checked.
 
 Examples:
   $ flotilla stream set --max-age 7d
@@ -146,13 +147,17 @@ Examples:
   $ flotilla stream set --schema '/orders/**=none' --no-dead-letter`;
 
 function setCommand(): Command {
-  const about = 'change how much of a stream is kept, what its events have to be, and who may append';
+  const about = "change a stream's retention, schemas or writer";
   const command = addSettings(clientCommand('set', about, SET_HELP))
-    .argument('[name]', 'the stream (default: that of --stream)')
-    .option('--schema <glob=file>', 'what events of these namespaces have to be; none: anything; repeatable', collect)
-    .option('--dead-letter', 'keep events that break a schema below /$dead, and tell their producer')
-    .option('--no-dead-letter', 'refuse them, and what was sent with them')
-    .option('--json', 'print the stream as one object');
+    .argument('[name]', 'stream name (default: --stream)')
+    .option(
+      '--schema <glob=file>',
+      'JSON Schema for matching namespaces, or GLOB=none to remove it; repeatable',
+      collect,
+    )
+    .option('--dead-letter', 'store invalid events under /$dead and report them to the producer')
+    .option('--no-dead-letter', 'reject batches that contain invalid events')
+    .option('--json', 'print the stream as JSON');
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
     if (!CHANGES.some((change) => settings.isGiven(change)))
@@ -170,10 +175,10 @@ function setCommand(): Command {
 
 function addSettings(command: Command): Command {
   return command
-    .option('--max-events <n>', 'keep so many events; none: no bound')
-    .option('--max-bytes <size>', 'keep so much of the log; none: no bound')
-    .option('--max-age <duration>', 'keep events for so long; none: no bound')
-    .option('--writer <name>', 'only the producer of this name may append; none: anybody may');
+    .option('--max-events <n>', 'number of events to retain, or none for no limit')
+    .option('--max-bytes <size>', 'log size to retain, or none for no limit')
+    .option('--max-age <duration>', 'how long to retain events, or none for no limit')
+    .option('--writer <name>', 'allow only this named producer to append, or none to allow all');
 }
 
 function settingsOf(settings: Settings): StreamChanges {

@@ -18,173 +18,180 @@ export const ERRORS = {
     grpc: 'INVALID_ARGUMENT',
     http: 400,
     ...REFUSED,
-    meaning: 'A field is malformed; the message names it and says why.',
+    meaning: 'A field is invalid. The message names the field and the problem.',
   },
   UNAUTHENTICATED: {
     grpc: 'UNAUTHENTICATED',
     http: 401,
     ...REFUSED,
-    meaning: 'The caller does not say who it is, or does not prove it; nothing was looked at, and nothing was done.',
+    meaning: 'Credentials are missing or invalid. The request had no effect.',
   },
   PERMISSION_DENIED: {
     grpc: 'PERMISSION_DENIED',
     http: 403,
     ...REFUSED,
-    meaning: 'The caller may not do this; nothing was looked at, and nothing was done.',
+    meaning: 'The caller lacks the required permission. The request had no effect.',
   },
-  NOT_FOUND: { grpc: 'NOT_FOUND', http: 404, ...REFUSED, meaning: 'No such stream or event.' },
+  NOT_FOUND: {
+    grpc: 'NOT_FOUND',
+    http: 404,
+    ...REFUSED,
+    meaning: 'The stream, event, consumer group, channel, webhook, API key, user or other resource does not exist.',
+  },
   ALREADY_EXISTS: {
     grpc: 'ALREADY_EXISTS',
     http: 409,
     ...REFUSED,
-    meaning: 'There is one of that name, and it is another than the call wants.',
+    meaning: 'A different resource already has this name.',
   },
   POSITION_MISMATCH: {
     ...FAILED_PRECONDITION,
     meaning:
-      'The position is not one of this stream: its actor does not match its counter, it lies past the end, or it ' +
-      'is of another incarnation.',
+      'The position does not belong to this stream: it has the wrong actor id, is past the end, or comes from ' +
+      'another incarnation.',
   },
   POSITION_REMOVED: {
     grpc: 'OUT_OF_RANGE',
     http: 416,
     ...REFUSED,
-    meaning: "The position lies below the log's begin; the message has the first id there is.",
+    meaning: 'Retention has deleted events at this position. The message gives the first retained id.',
   },
   MESSAGE_TOO_LARGE: {
     grpc: 'RESOURCE_EXHAUSTED',
     http: 413,
     ...REFUSED,
-    meaning: 'An event, a batch or a message is larger than the limit that the message names.',
+    meaning: 'An event, batch or message exceeds a size limit.',
   },
   TOO_MANY_REQUESTS: {
     ...EXHAUSTED,
     http: 429,
-    meaning: 'A rate limit, or a bound on what may wait or be open, is reached; nothing was proposed.',
+    meaning: 'A rate, queue or concurrency limit was reached. The request had no effect.',
   },
   LIMIT_REACHED: {
     ...REFUSED,
     grpc: 'RESOURCE_EXHAUSTED',
     http: 409,
-    meaning: 'There are as many of these as there may be, such as channels of a stream; one has to go first.',
+    meaning: 'The maximum number of resources, such as channels in a stream, was reached. Delete one first.',
   },
   DISK_NEARLY_FULL: {
     ...EXHAUSTED,
     http: 507,
     meaning:
-      'The disk of the leader, or of a majority, is nearly full: no new events are taken until there is space ' +
-      'again. Certainly not proposed. Also of a read, or a start, for which a full disk has no space.',
+      'The leader or a majority is low on disk space, so nothing was appended. Also returned if a read or a ' +
+      'node start lacks the space to open files.',
   },
-  NO_LEADER: { ...UNAVAILABLE, meaning: 'No leader is known, or it has no majority. Certainly not proposed.' },
+  NO_LEADER: {
+    ...UNAVAILABLE,
+    meaning: 'No leader is known, or the leader cannot reach a majority. The request had no effect.',
+  },
   NOT_LEADER: {
     ...UNAVAILABLE,
-    meaning: 'A call was passed on to a node that no longer leads. Certainly not proposed.',
+    meaning: 'The request reached a node that is not the leader. It had no effect.',
   },
   MEMBERSHIP_CHANGING: {
     ...UNAVAILABLE,
-    meaning: 'Another change of the members, or of the leader, is under way; nothing was changed.',
+    meaning: 'Another membership change or leadership transfer is in progress. Nothing was changed.',
   },
   QUORUM_AT_RISK: {
     ...FAILED_PRECONDITION,
-    meaning:
-      'The change of the members was refused: too few of the members that would be left can be reached to go on.',
+    meaning: 'The membership change was rejected because too few of the remaining members are reachable.',
   },
   PRODUCER_EXPIRED: {
     ...FAILED_PRECONDITION,
     meaning:
-      'The stream does not remember the producer, or not that early a batch of it: nothing was appended now, and ' +
-      'whether it was before is not known.',
+      'The stream no longer tracks this producer or sequence. This attempt appended nothing, but an earlier ' +
+      'one may have succeeded.',
   },
   PRODUCER_FENCED: {
     ...FAILED_PRECONDITION,
-    meaning: 'Another has opened the producer under its name since; nothing was appended now.',
+    meaning: 'Another client has opened this named producer. This attempt appended nothing.',
   },
   SEQUENCE_GAP: {
     ...FAILED_PRECONDITION,
-    meaning: "The producer's batch before this one is not in the stream, and so neither is this one.",
+    meaning: "The producer's previous batch is missing, so this one was not appended.",
   },
   SEQUENCE_REUSED: {
     grpc: 'ALREADY_EXISTS',
     http: 409,
     ...REFUSED,
-    meaning: 'The producer has other events in the stream under this sequence; these were not appended.',
+    meaning: 'The sequence number or idempotency key was already used for different events. Nothing was appended.',
   },
   CONDITION_FAILED: {
     grpc: 'ABORTED',
     http: 412,
     ...REFUSED,
     exit: 5,
-    meaning: 'An event in the stream breaks a condition of the append; the message names it. Nothing was appended.',
+    meaning: 'An existing event, named in the message, violates an append condition. Nothing was appended.',
   },
   SCHEMA_VIOLATION: {
     ...REFUSED,
     grpc: 'FAILED_PRECONDITION',
     http: 422,
-    meaning:
-      'The data of an event is not what a schema of the stream asks for; the message names the event, the schema ' +
-      'and the place. Nothing was appended.',
+    meaning: 'An event violates a schema. The message names the event, schema and field. Nothing was appended.',
   },
   DELIVERY_EXPIRED: {
     ...FAILED_PRECONDITION,
     meaning:
-      'The event is not with this member of the group any more: it was given to another, or the group was set back. ' +
+      'The consumer no longer holds this delivery, because it was reassigned or the consumer group was reset. ' +
       'Nothing was appended.',
   },
   UNEXPECTED_EVENT: {
     ...FAILED_PRECONDITION,
-    meaning:
-      'Client side: an event is not what the program has defined, or its data not what its content type says. ' +
-      'The message names the event.',
+    meaning: 'Client only: an event does not match its typed definition or its content type.',
   },
-  SHUTTING_DOWN: { ...UNAVAILABLE, meaning: 'The node is stopping. Certainly not proposed.' },
+  SHUTTING_DOWN: { ...UNAVAILABLE, meaning: 'The node is shutting down. The request had no effect.' },
   NOT_READY: {
     ...UNAVAILABLE,
-    meaning: 'The cluster is still forming, or the node still catching up. Certainly not proposed.',
+    meaning: 'The cluster is still forming, or the node is catching up. The request had no effect.',
   },
-  UNREACHABLE: { ...UNAVAILABLE, exit: 3, meaning: 'Client side: no node could be reached; nothing was sent.' },
+  UNREACHABLE: { ...UNAVAILABLE, exit: 3, meaning: 'Client only: no node was reachable. Nothing was sent.' },
   OUTCOME_UNKNOWN: {
     ...UNKNOWN,
     grpc: 'UNKNOWN',
-    meaning:
-      'The batch was proposed, or sent, and what became of it is not known: it may have been appended, or may ' +
-      'still be.',
+    meaning: 'The request was sent, but its result is unknown. It may have taken effect, or may still do so.',
   },
   DEADLINE_EXCEEDED: {
     ...UNKNOWN,
     grpc: 'DEADLINE_EXCEEDED',
-    meaning: 'The deadline passed; a batch that was under way has an unknown outcome.',
+    meaning: 'The deadline expired. The outcome of any write in flight is unknown.',
   },
   DATA_LOSS: {
     grpc: 'DATA_LOSS',
     http: 500,
     ...REFUSED,
     uncertain: true,
-    meaning: "A stored record is damaged; this node's copy is not served.",
+    meaning: 'Stored data is corrupt, and this node will not serve it.',
   },
   FOREIGN_NODE: {
     ...FAILED_PRECONDITION,
-    meaning: 'Another cluster, a removed or replaced member, or another format: no state was changed.',
+    meaning:
+      'The node belongs to another cluster, was removed or replaced, or uses another format. Nothing was ' + 'changed.',
   },
   REMOVED: {
     ...FAILED_PRECONDITION,
-    meaning: 'Between nodes: the caller was removed from the cluster, as a majority confirms. No state was changed.',
+    meaning: 'Between nodes: a majority confirmed that the caller was removed from the cluster.',
   },
   ROLLED_BACK: {
     ...FAILED_PRECONDITION,
-    meaning: 'A member came back with older data than it was seen with: it begins anew. No state was changed.',
+    meaning: 'Between nodes: a member restarted with older data than before and must resync from its peers.',
   },
   UPGRADE_NEEDED: {
     ...FAILED_PRECONDITION,
-    meaning:
-      'A node runs a version of Flotilla that is too old for this; the message says which. No state was changed.',
+    meaning: "A node's version of Flotilla is too old for this operation. Nothing was changed.",
   },
-  CANCELLED: { grpc: 'CANCELLED', http: 499, ...REFUSED, uncertain: true, meaning: 'The caller went away.' },
+  CANCELLED: {
+    grpc: 'CANCELLED',
+    http: 499,
+    ...REFUSED,
+    uncertain: true,
+    meaning: 'The caller cancelled the request or disconnected.',
+  },
   INTERNAL: {
     grpc: 'INTERNAL',
     http: 500,
     ...REFUSED,
     uncertain: true,
-    meaning: "A defect of Flotilla's own; the node's log has the details.",
+    meaning: "An internal error occurred. See the node's log for details.",
   },
 } as const satisfies Record<string, ErrorRow>;
 

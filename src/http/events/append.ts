@@ -23,7 +23,7 @@ export const CONDITION = {
     globs: { type: 'array', items: { type: 'string' } },
     exclude: { type: 'array', items: { type: 'string' } },
     types: { type: 'array', items: { type: 'string' } },
-    after: { type: 'string', description: 'only events behind this one count' },
+    after: { type: 'string', description: 'check only events after this one' },
   },
   required: ['globs'],
 } as const satisfies Schema;

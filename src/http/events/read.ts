@@ -20,29 +20,29 @@ const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax } as const;
 
 export const READ_QUERY = {
-  glob: { ...TEXTS, description: 'namespaces, such as /orders/**; any of these' },
-  exclude: { ...TEXTS, description: 'and none of these' },
-  ignoreCase: { type: 'boolean', description: 'of namespaces' },
-  type: { ...TEXTS, description: 'any of these' },
-  where: { ...TEXTS, description: 'all of these, such as data.total >= 100' },
-  channel: { type: 'string', description: 'what this channel selects, in place of the above' },
-  startAfter: { type: 'string', description: 'begin behind this event' },
-  incarnation: { type: 'string', description: 'of the stream that the ids are from: another one is refused' },
+  glob: { ...TEXTS, description: 'include matching namespaces, such as /orders/**' },
+  exclude: { ...TEXTS, description: 'exclude matching namespaces' },
+  ignoreCase: { type: 'boolean', description: 'match namespaces case-insensitively' },
+  type: { ...TEXTS, description: 'include events with any of these types' },
+  where: { ...TEXTS, description: 'conditions that must all hold, such as data.total >= 100' },
+  channel: { type: 'string', description: 'use a saved filter instead of the filter parameters' },
+  startAfter: { type: 'string', description: 'start after this event' },
+  incarnation: { type: 'string', description: 'fail if the stream has a different incarnation' },
   endBefore: { type: 'string', description: 'end before this event' },
   since: {
     type: 'string',
-    description: 'only what was appended then or later: ISO 8601, UTC milliseconds, or 15m ago',
+    description: 'earliest append time: ISO 8601, Unix milliseconds, or a duration before now such as 15m',
   },
-  until: { type: 'string', description: 'only what was appended earlier' },
-  backwards: { type: 'boolean', description: 'the newest event first' },
-  last: { ...COUNT, description: 'begin with the last so many' },
-  fromNow: { type: 'boolean', description: 'of an event stream: only what comes from now on' },
-  limit: { ...COUNT, description: `so many events; of a page ${LIMITS.httpPageEvents}, unless it says otherwise` },
+  until: { type: 'string', description: 'only events appended before this time' },
+  backwards: { type: 'boolean', description: 'return the newest events first' },
+  last: { ...COUNT, description: 'start with the last N matching events' },
+  fromNow: { type: 'boolean', description: 'SSE only: skip existing events' },
+  limit: { ...COUNT, description: `maximum number of events (default page size: ${LIMITS.httpPageEvents})` },
 } as const;
 
 export const EVENTS_QUERY = {
   ...READ_QUERY,
-  total: { type: 'boolean', description: 'of a page as JSON: count its events and those of all pages behind it' },
+  total: { type: 'boolean', description: 'JSON pages only: count the events on this and all later pages' },
 } as const;
 
 type ReadQuery = QueryOf<typeof EVENTS_QUERY>;

@@ -18,11 +18,11 @@ const TEXT: Schema = { type: 'string' };
 const TEXTS = listOf(TEXT);
 const COUNT: Schema = { type: 'integer' };
 const FLAG: Schema = { type: 'boolean' };
-const ID = text('of an event: 25 digits');
+const ID = text('25-digit event id');
 const TIME = text('ISO 8601, UTC');
-const INCARNATION = text('another one when the stream is made anew, restored or recovered');
-const SECRET = text('it is told this once');
-const NEXT = text('the path of the next page; absent on the last');
+const INCARNATION = text('changes when the stream is recreated, restored or recovered');
+const SECRET = text('returned only once');
+const NEXT = text('path of the next page; absent on the last page');
 const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
 const FILTER = object({ globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG });
 
@@ -32,8 +32,11 @@ export const NOTHING = object({});
 
 // Failures
 
-const FAILURE = { status: COUNT, code: text('one of docs/reference/errors.md'), detail: TEXT };
-const HINTS = { leader: text('HOST:PORT of its gRPC port'), retryAfterMs: count('when a rate limit allows more') };
+const FAILURE = { status: COUNT, code: text('see docs/reference/errors.md'), detail: TEXT };
+const HINTS = {
+  leader: text('gRPC address of the leader (HOST:PORT)'),
+  retryAfterMs: count('time to wait before the rate limit allows a retry'),
+};
 
 export const PROBLEM: Schema = { ...object({ type: TEXT, title: TEXT, ...FAILURE }, HINTS), description: 'RFC 9457' };
 
@@ -43,9 +46,9 @@ export const APPENDED: Schema = {
   anyOf: [
     object(
       { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
-      { deadLetters: listOf(count('position in the batch, from 0')) },
+      { deadLetters: listOf(count('zero-based position in the batch')) },
     ),
-    object({ nodes: count('of events that are not stored: so many nodes took them for a listener') }),
+    object({ nodes: count('number of nodes with a subscriber for the non-durable events') }),
   ],
 };
 
@@ -64,7 +67,7 @@ export const TRACE = object({
 
 const BOUND: Schema = { type: ['integer', 'null'] };
 const TEXT_OR_NONE: Schema = { type: ['string', 'null'] };
-const LAG: Schema = { type: ['integer', 'null'], description: 'log entries; null where no leader could be asked' };
+const LAG: Schema = { type: ['integer', 'null'], description: 'lag in log entries; null if no leader is reachable' };
 
 export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
 export const STREAMS = page('streams', STREAM_SUMMARY);
@@ -84,31 +87,31 @@ export const STREAM = object({
   lastId: TEXT_OR_NONE,
   nextCounter: COUNT,
   events: COUNT,
-  storedBytes: count('on the node that answers'),
-  beginIndex: count('the log of that node begins after this index'),
+  storedBytes: count('size on the responding node'),
+  beginIndex: count("the responding node's log starts after this index"),
   replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
 });
 
 export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
 
-export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('index in the log') });
+export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('log index at creation') });
 export const CHANNELS = page('channels', CHANNEL);
 
 // Groups and webhooks
 
 const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
 const PROGRESS = {
-  lag: count('events that are not settled yet'),
+  lag: count('number of unsettled events'),
   acknowledged: COUNT,
   redelivered: COUNT,
-  parked: count('events that are parked now'),
-  skipped: count('events that retention took first'),
+  parked: count('number of parked events'),
+  skipped: count('events deleted by retention before processing'),
 };
 
 export const GROUP = object({
   name: TEXT,
   settings: object({ ...DELIVERING, ackTimeoutMs: COUNT, maxInFlight: COUNT, maxInFlightPerMember: COUNT }),
-  generation: count('raised by each reset'),
+  generation: count('incremented by each reset'),
   ...PROGRESS,
   inFlight: COUNT,
   members: listOf(object({ address: TEXT, inFlight: COUNT })),
@@ -121,12 +124,12 @@ export const UNPARKED = object({ count: COUNT });
 const WEBHOOK_KEYS: Keys = {
   name: TEXT,
   url: TEXT,
-  pausedFor: text('why nothing is sent; empty: it runs'),
+  pausedFor: text('reason for the pause; empty if running'),
   format: { type: 'string', enum: WEBHOOK_FORMATS },
   timeoutMs: COUNT,
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: COUNT,
-  maxPerMinute: count('requests; 0: no limit'),
+  maxPerMinute: count('request rate limit; 0 for no limit'),
   ...DELIVERING,
   ...PROGRESS,
 };
@@ -136,13 +139,13 @@ export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET });
 export const WEBHOOKS = page('webhooks', WEBHOOK);
 
 export const ATTEMPT = object({
-  id: text('of the event'),
+  id: text('event id'),
   at: TIME,
   attempt: COUNT,
   tookMs: COUNT,
-  status: count('0: there was no answer'),
+  status: count('HTTP status; 0 if there was no response'),
   error: TEXT,
-  answer: text('its first KiB'),
+  answer: text('first KiB of the response body'),
 });
 export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
 
@@ -178,7 +181,7 @@ const NODE = object({
 
 export const CLUSTER = object({
   clusterId: TEXT,
-  actorId: count('of the node that answers'),
+  actorId: count('actor id of the responding node'),
   activeVersion: COUNT,
   nodes: listOf(NODE),
 });

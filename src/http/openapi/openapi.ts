@@ -4,9 +4,9 @@ import { NOTHING, PROBLEM } from './answer-schemas.js';
 import type { Schema } from './schema.js';
 
 const ABOUT =
-  'Append events to streams, read and follow them, and look after a cluster. Any node takes any call. Where the ' +
-  'cluster has a key, each call needs an API key or a token. Websockets (/v1/streams/{stream}/socket) and ' +
-  'CloudEvents in binary mode are described in docs/guides/http.md. See also the [gRPC reference](protocol).';
+  'Append, read and follow events, and administer the cluster. Any node accepts any request. A secured ' +
+  'cluster requires an API key or a token. See docs/guides/websockets.md for /v1/streams/{stream}/socket, ' +
+  'and docs/guides/http.md for binary-mode CloudEvents. See also the [gRPC reference](protocol).';
 
 /** Of names in a path. */
 const EXAMPLES: Readonly<Record<string, string>> = { stream: 'default', id: '1.1' };
@@ -45,7 +45,7 @@ function operationToJson(path: string, operation: Operation): Record<string, unk
     ...(body && { requestBody: { required: true, content: bodiesOf(body) } }),
     responses: {
       '2XX': { description: 'done', content: contentOf({ [JSON_TYPE]: answer, ...otherAnswers }) },
-      default: { description: 'refused, or failed', content: contentOf({ 'application/problem+json': PROBLEM }) },
+      default: { description: 'Error response', content: contentOf({ 'application/problem+json': PROBLEM }) },
     },
   };
 }

@@ -15,8 +15,8 @@ const PERMISSIONS = {
     type: 'object',
     properties: {
       actions: { type: 'array', items: { type: 'string', enum: ACTIONS_AND_ROLES } },
-      streams: { ...NAMES, description: 'none: all' },
-      namespaces: { ...NAMES, description: 'globs; none: all' },
+      streams: { ...NAMES, description: 'allowed streams (default: all)' },
+      namespaces: { ...NAMES, description: 'allowed namespace globs (default: all)' },
     },
     required: ['actions'],
   },
@@ -24,7 +24,7 @@ const PERMISSIONS = {
 
 const RATE_LIMITS = {
   ...NAMES,
-  description: 'such as append=100/s (events) or read=600/m (calls); none: what --rate-limit of the nodes says',
+  description: "such as append=100/s (events) or read=600/m (requests); defaults to the node's --rate-limit",
 } as const satisfies Schema;
 
 const NEW_KEY = {
@@ -40,7 +40,7 @@ const ROTATION = {
       type: 'integer',
       minimum: 0,
       maximum: LIMITS.secretOverlapMsMax,
-      description: 'how long the present secret stays good; absent: a day',
+      description: 'how long the old secret stays valid (default: one day)',
     },
   },
 } as const satisfies Schema;
@@ -54,8 +54,8 @@ const NEW_PASSWORD = {
 const CHANGED_PASSWORD = {
   type: 'object',
   properties: {
-    user: { type: 'string', description: 'absent: the caller itself' },
-    password: { type: 'string', description: 'the present one' },
+    user: { type: 'string', description: 'user name (default: the caller)' },
+    password: { type: 'string', description: 'current password' },
     newPassword: { type: 'string' },
   },
   required: ['password', 'newPassword'],
@@ -70,10 +70,10 @@ const NEW_USER = {
 const NEW_TOKEN = {
   type: 'object',
   properties: {
-    user: { type: 'string', description: 'who logs in; absent: the token is for the caller itself' },
+    user: { type: 'string', description: 'user to log in as; omit to get a token for the caller' },
     password: { type: 'string' },
-    permissions: { ...PERMISSIONS, description: 'a part of what its holder may do; absent: all of that' },
-    lifetimeMs: { type: 'integer', minimum: 1, description: 'absent: as long as may be' },
+    permissions: { ...PERMISSIONS, description: "a subset of the holder's permissions (default: all)" },
+    lifetimeMs: { type: 'integer', minimum: 1, description: 'token lifetime (default: the longest allowed)' },
   },
 } as const satisfies Schema;
 
@@ -82,7 +82,7 @@ export function keyRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/keys',
-      { call: 'AccessService/ListApiKeys', summary: 'List API keys, by name', answer: answers.KEYS, query: PAGE_QUERY },
+      { call: 'AccessService/ListApiKeys', summary: 'List API keys', answer: answers.KEYS, query: PAGE_QUERY },
       async ({ caller, query: text }, query) => {
         const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath('/v1/keys', text));
         return json(200, { keys: items.map(accountToJson), next });
@@ -93,7 +93,7 @@ export function keyRoutes({ access }: Service): Route[] {
       '/v1/keys',
       {
         call: 'AccessService/CreateApiKey',
-        summary: 'Make an API key; its secret is told this once',
+        summary: 'Create an API key and return its secret',
         answer: answers.KEY_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_KEY },
       },
@@ -107,7 +107,7 @@ export function keyRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/keys/{name}',
-      { call: 'AccessService/GetApiKey', summary: 'What an API key may do', answer: answers.ACCOUNT },
+      { call: 'AccessService/GetApiKey', summary: "Get an API key's permissions", answer: answers.ACCOUNT },
       async ({ caller, names }) => json(200, accountToJson(await access.apiKey(caller, names['name'] ?? ''))),
     ),
     apiRoute(
@@ -115,7 +115,7 @@ export function keyRoutes({ access }: Service): Route[] {
       '/v1/keys/{name}/secret',
       {
         call: 'AccessService/RotateApiKey',
-        summary: 'Give an API key another secret',
+        summary: "Rotate an API key's secret",
         answer: answers.NEW_SECRET,
         body: { [JSON_TYPE]: ROTATION },
       },
@@ -141,7 +141,7 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/users',
-      { call: 'AccessService/ListUsers', summary: 'List users, by name', answer: answers.USERS, query: PAGE_QUERY },
+      { call: 'AccessService/ListUsers', summary: 'List users', answer: answers.USERS, query: PAGE_QUERY },
       async ({ caller, query: text }, query) => {
         const { items, next } = pageOf(await access.users(caller), query, nextPath('/v1/users', text));
         return json(200, { users: items.map(accountToJson), next });
@@ -152,7 +152,7 @@ export function userRoutes({ access }: Service): Route[] {
       '/v1/users',
       {
         call: 'AccessService/CreateUser',
-        summary: 'Make a user',
+        summary: 'Create a user',
         answer: answers.ACCOUNT,
         body: { [JSON_TYPE]: NEW_USER },
       },
@@ -166,7 +166,7 @@ export function userRoutes({ access }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/users/{name}',
-      { call: 'AccessService/GetUser', summary: 'What a user may do', answer: answers.ACCOUNT },
+      { call: 'AccessService/GetUser', summary: "Get a user's permissions", answer: answers.ACCOUNT },
       async ({ caller, names }) => json(200, accountToJson(await access.user(caller, names['name'] ?? ''))),
     ),
     apiRoute(
@@ -174,7 +174,7 @@ export function userRoutes({ access }: Service): Route[] {
       '/v1/users/{name}',
       {
         call: 'AccessService/SetPassword',
-        summary: 'Give a user another password, which ends its tokens',
+        summary: "Reset a user's password and invalidate their tokens",
         body: { [JSON_TYPE]: NEW_PASSWORD },
       },
       async ({ caller, names, body }) => {
@@ -188,7 +188,7 @@ export function userRoutes({ access }: Service): Route[] {
       '/v1/password',
       {
         call: 'AccessService/ChangePassword',
-        summary: 'Give yourself another password, by the present one, which ends your tokens',
+        summary: 'Change your password and invalidate your tokens',
         isOpen: true,
         body: { [JSON_TYPE]: CHANGED_PASSWORD },
       },
@@ -216,7 +216,7 @@ export function tokenRoutes({ tokens }: Service): Route[] {
       '/v1/tokens',
       {
         call: 'AccessService/CreateToken',
-        summary: 'Log in with a password, or make a token for the caller itself',
+        summary: 'Log in with a password, or create a token for the caller',
         answer: answers.TOKEN,
         isOpen: true,
         body: { [JSON_TYPE]: NEW_TOKEN },

@@ -7,7 +7,7 @@ export function clusterRoutes({ cluster }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/cluster',
-      { call: 'ClusterService/GetStatus', summary: 'The nodes, and how they are', answer: answers.CLUSTER },
+      { call: 'ClusterService/GetStatus', summary: 'Get the cluster status', answer: answers.CLUSTER },
       async ({ caller }) => {
         const { actor: actorId, ...status } = await cluster.status(caller);
         return json(200, { ...status, actorId });

@@ -11,22 +11,25 @@ import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.js';
 import { apiRoute, JsonList, json, type Route, type Send } from './route.js';
 
 const TRACE_QUERY = {
-  up: { type: 'boolean', description: 'what caused the event, in place of what it caused' },
-  depth: { type: 'integer', minimum: 1, description: 'so many steps from the event' },
-  limit: { type: 'integer', minimum: 1, maximum: LIMITS.tracedEvents, description: 'so many events' },
+  up: { type: 'boolean', description: 'return ancestors instead of descendants' },
+  depth: { type: 'integer', minimum: 1, description: 'maximum number of levels' },
+  limit: { type: 'integer', minimum: 1, maximum: LIMITS.tracedEvents, description: 'maximum number of events' },
 } as const;
 
 const APPEND_QUERY = {
-  atomic: { type: 'boolean', description: 'false: each event by itself, with a line of the answer for each' },
-  firstSentMsAgo: { type: 'integer', minimum: 0, description: 'of a retry: the age of the first attempt' },
+  atomic: {
+    type: 'boolean',
+    description: 'if false, append each event independently and return one result line per event',
+  },
+  firstSentMsAgo: { type: 'integer', minimum: 0, description: 'on a retry, the age of the first attempt' },
 } as const;
 
 const APPEND_HEADERS = {
-  'Idempotency-Key': { type: 'string', description: 'the same for each attempt: the events are appended once' },
+  'Idempotency-Key': { type: 'string', description: 'send the same key with each retry to prevent duplicates' },
   'Append-Condition': {
     type: 'string',
     description:
-      'JSON, such as {"globs":["/users/ann"]}; repeatable: nothing is appended where the stream has such an event',
+      'reject the append if a matching event exists; UTF-8 JSON such as {"globs":["/users/ann"]}; repeatable',
   },
 } as const;
 
@@ -37,7 +40,7 @@ export function eventRoutes({ events, traces }: Service): Route[] {
       '/v1/streams/{stream}/events',
       {
         call: 'EventService/Append',
-        summary: 'Append events: one, an array, or one on each line',
+        summary: 'Append one event, an array of events or NDJSON',
         answer: answers.APPENDED,
         query: APPEND_QUERY,
         headers: APPEND_HEADERS,
@@ -56,13 +59,13 @@ export function eventRoutes({ events, traces }: Service): Route[] {
       '/v1/streams/{stream}/events',
       {
         call: 'EventService/Read',
-        summary: 'Read events: a page, or as an event stream all there are and will be',
+        summary: 'Read a page of events, or follow them as server-sent events (SSE)',
         answer: answers.EVENTS,
         query: EVENTS_QUERY,
-        headers: { 'Last-Event-ID': { type: 'string', description: 'of an event stream: go on behind this event' } },
+        headers: { 'Last-Event-ID': { type: 'string', description: 'SSE only: resume after this event' } },
         otherAnswers: {
           [NDJSON_TYPE]: EVENT,
-          [EVENT_STREAM_TYPE]: { type: 'string', description: 'the data of each message is an event as JSON' },
+          [EVENT_STREAM_TYPE]: { type: 'string', description: 'each message contains one event as JSON' },
           [CLOUD_EVENTS_TYPE]: answers.listOf({ ...CLOUD_EVENT, additionalProperties: {} }),
         },
       },
@@ -71,7 +74,7 @@ export function eventRoutes({ events, traces }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events/{id}',
-      { call: 'EventService/Get', summary: 'One event', answer: EVENT },
+      { call: 'EventService/Get', summary: 'Get an event', answer: EVENT },
       async ({ caller, names, signal }) => {
         const { stream = '', id = '' } = names;
         return json(200, eventToJson(await events.get(caller, { stream, id }, signal)));
@@ -82,7 +85,7 @@ export function eventRoutes({ events, traces }: Service): Route[] {
       '/v1/streams/{stream}/events/{id}/trace',
       {
         call: 'TraceService/Trace',
-        summary: 'What an event caused, or what caused it',
+        summary: "Trace an event's descendants or ancestors",
         answer: answers.TRACE,
         query: TRACE_QUERY,
       },

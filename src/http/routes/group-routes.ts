@@ -27,9 +27,9 @@ const NEW_CHANNEL = {
 } as const satisfies Schema;
 
 export const START = {
-  startAfter: { type: 'string', description: 'behind this event' },
-  since: { type: 'string', description: 'with what was appended then or later' },
-  fromNow: { type: 'boolean', description: 'with what comes from now on; without any of these: with the first event' },
+  startAfter: { type: 'string', description: 'start after this event' },
+  since: { type: 'string', description: 'start at this time' },
+  fromNow: { type: 'boolean', description: 'skip existing events (default: start at the first event)' },
 } as const;
 
 const SETTINGS = {
@@ -54,12 +54,22 @@ const RESET = { type: 'object', properties: START } as const satisfies Schema;
 const PULL = {
   type: 'object',
   properties: {
-    limit: { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents, description: 'so many events; 100' },
-    waitMs: { type: 'integer', minimum: 0, maximum: LIMITS.httpPullMs, description: 'for the first one; 0' },
+    limit: {
+      type: 'integer',
+      minimum: 1,
+      maximum: LIMITS.groupMemberEvents,
+      description: 'maximum number of events (default: 100)',
+    },
+    waitMs: {
+      type: 'integer',
+      minimum: 0,
+      maximum: LIMITS.httpPullMs,
+      description: 'time to wait for the first event (default: 0)',
+    },
   },
 } as const satisfies Schema;
 
-const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'of an event that was pulled' } as const;
+const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
 export const ANSWERS = {
   type: 'object',
   properties: {
@@ -85,15 +95,18 @@ export const ANSWERS = {
 } as const satisfies Schema;
 
 const PARKED_QUERY = {
-  glob: { ...TEXTS, description: 'namespaces that the events had' },
-  limit: { type: 'integer', minimum: 1, description: 'so many, the first ones' },
+  glob: { ...TEXTS, description: 'original namespaces of the events' },
+  limit: { type: 'integer', minimum: 1, description: 'maximum number of events, earliest parked first' },
 } as const;
 const PARKED_PAGE_QUERY = {
   ...PARKED_QUERY,
   limit: { ...PAGE_QUERY.limit },
-  after: { type: 'string', description: 'begin behind the event with this copyId' },
+  after: { type: 'string', description: 'start after the event with this copyId' },
 } as const;
-const UNPARK_QUERY = { ...PARKED_QUERY, dryRun: { type: 'boolean', description: 'only count them' } } as const;
+const UNPARK_QUERY = {
+  ...PARKED_QUERY,
+  dryRun: { type: 'boolean', description: 'count the events without changing anything' },
+} as const;
 
 const CHANNELS = '/v1/streams/{stream}/channels';
 const GROUPS = '/v1/streams/{stream}/groups';
@@ -113,7 +126,7 @@ export function channelRoutes({ channels }: Service): Route[] {
       CHANNELS,
       {
         call: 'ChannelService/ListChannels',
-        summary: 'List channels, by name',
+        summary: 'List channels',
         answer: answers.CHANNELS,
         query: PAGE_QUERY,
       },
@@ -129,7 +142,7 @@ export function channelRoutes({ channels }: Service): Route[] {
       CHANNELS,
       {
         call: 'ChannelService/CreateChannel',
-        summary: 'Make a channel',
+        summary: 'Create a channel',
         answer: answers.CHANNEL,
         body: { [JSON_TYPE]: NEW_CHANNEL },
       },
@@ -139,7 +152,7 @@ export function channelRoutes({ channels }: Service): Route[] {
     apiRoute(
       'GET',
       `${CHANNELS}/{name}`,
-      { call: 'ChannelService/GetChannel', summary: 'What a channel selects', answer: answers.CHANNEL },
+      { call: 'ChannelService/GetChannel', summary: 'Get a channel', answer: answers.CHANNEL },
       async ({ caller, names, signal }) => json(200, await channels.show(caller, named(names), signal)),
     ),
     apiRoute(
@@ -161,7 +174,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       GROUPS,
       {
         call: 'GroupService/ListGroups',
-        summary: 'List consumer groups, by name',
+        summary: 'List consumer groups',
         answer: answers.GROUPS,
         query: PAGE_QUERY,
       },
@@ -177,7 +190,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       GROUPS,
       {
         call: 'GroupService/CreateGroup',
-        summary: 'Make a consumer group',
+        summary: 'Create a consumer group',
         answer: answers.GROUP,
         body: { [JSON_TYPE]: NEW_GROUP },
       },
@@ -190,7 +203,11 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'GET',
       `${GROUPS}/{name}`,
-      { call: 'GroupService/GetGroup', summary: 'How far a group is, and who its members are', answer: answers.GROUP },
+      {
+        call: 'GroupService/GetGroup',
+        summary: "Get a consumer group's progress and consumers",
+        answer: answers.GROUP,
+      },
       async ({ caller, names }) => json(200, groupToJson(await groups.show(caller, named(names)))),
     ),
     apiRoute(
@@ -198,7 +215,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       `${GROUPS}/{name}`,
       {
         call: 'GroupService/SetGroup',
-        summary: 'Change settings of a group; what is left out stays as it is',
+        summary: 'Update a consumer group; omitted settings are unchanged',
         answer: answers.GROUP,
         body: { [JSON_TYPE]: GROUP_CHANGES },
       },
@@ -210,7 +227,7 @@ export function groupRoutes({ groups }: Service): Route[] {
     apiRoute(
       'DELETE',
       `${GROUPS}/{name}`,
-      { call: 'GroupService/DeleteGroup', summary: 'Delete a group' },
+      { call: 'GroupService/DeleteGroup', summary: 'Delete a consumer group' },
       async ({ caller, names }) => {
         await groups.delete(caller, named(names));
         return json(200, {});
@@ -228,7 +245,7 @@ function resetRoute(groups: Service['groups']): Route {
     `${GROUPS}/{name}/reset`,
     {
       call: 'GroupService/ResetGroup',
-      summary: 'Set a group back, or on',
+      summary: "Reset a consumer group's position",
       answer: answers.GROUP,
       body: { [JSON_TYPE]: RESET },
     },
@@ -248,7 +265,7 @@ function memberRoutes(groups: Service['groups']): Route[] {
       {
         call: 'GroupService/Consume',
         id: 'pull',
-        summary: 'Take events of a group',
+        summary: 'Pull events from a consumer group',
         answer: answers.DELIVERIES,
         body: { [JSON_TYPE]: PULL },
       },
@@ -264,7 +281,7 @@ function memberRoutes(groups: Service['groups']): Route[] {
       {
         call: 'GroupService/Consume',
         id: 'acknowledge',
-        summary: 'Answer for events that were pulled',
+        summary: 'Acknowledge, retry, park or extend deliveries',
         body: { [JSON_TYPE]: ANSWERS },
       },
       async ({ caller, names, body }) => {
@@ -301,7 +318,7 @@ function parkedRoutes(groups: Service['groups']): Route[] {
       `${GROUPS}/{name}/parked`,
       {
         call: 'GroupService/ListParked',
-        summary: 'Events that a group has given up',
+        summary: 'List parked events',
         answer: answers.PARKED,
         query: PARKED_PAGE_QUERY,
       },
@@ -324,7 +341,7 @@ function parkedRoutes(groups: Service['groups']): Route[] {
       `${GROUPS}/{name}/parked/replay`,
       {
         call: 'GroupService/ReplayParked',
-        summary: 'Give parked events to the group again',
+        summary: 'Replay parked events',
         answer: answers.UNPARKED,
         query: UNPARK_QUERY,
       },
@@ -335,7 +352,7 @@ function parkedRoutes(groups: Service['groups']): Route[] {
       `${GROUPS}/{name}/parked`,
       {
         call: 'GroupService/DropParked',
-        summary: 'Give parked events up for good',
+        summary: 'Drop parked events',
         answer: answers.UNPARKED,
         query: UNPARK_QUERY,
       },

@@ -7,14 +7,14 @@ import * as answers from '../openapi/answer-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import { type Answer, apiRoute, JsonList, json, type Request, type Route, type Send } from './route.js';
 
-const BOUND = { type: ['integer', 'null'], minimum: 1, description: 'null: no bound' } as const;
+const BOUND = { type: ['integer', 'null'], minimum: 1, description: 'null for no limit' } as const;
 
 const SETTINGS = {
   maxEvents: BOUND,
   maxBytes: BOUND,
   maxAgeMs: BOUND,
-  deadLetters: { type: 'boolean', description: 'keep events that break a schema below /$dead' },
-  writer: { type: ['string', 'null'], description: 'the named producer that alone may append; null: anybody' },
+  deadLetters: { type: 'boolean', description: 'store invalid events under /$dead' },
+  writer: { type: ['string', 'null'], description: 'the only named producer allowed to append; null allows all' },
 } as const satisfies Record<string, Schema>;
 
 const CHANGES = {
@@ -36,11 +36,11 @@ const NEW_STREAM = {
 } as const satisfies Schema;
 
 export const PAGE_QUERY = {
-  limit: { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax, description: 'so many; 100 by default' },
-  after: { type: 'string', description: 'begin behind this name' },
+  limit: { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax, description: 'page size (default: 100)' },
+  after: { type: 'string', description: 'start after this name' },
 } as const;
 
-const NAMESPACES_QUERY = { ...PAGE_QUERY, glob: { type: 'string', description: 'only these' } } as const;
+const NAMESPACES_QUERY = { ...PAGE_QUERY, glob: { type: 'string', description: 'namespaces to list' } } as const;
 
 export function streamRoutes({ streams }: Service): Route[] {
   return [
@@ -49,7 +49,7 @@ export function streamRoutes({ streams }: Service): Route[] {
       '/v1/streams',
       {
         call: 'StreamService/ListStreams',
-        summary: 'List streams, by name',
+        summary: 'List streams',
         answer: answers.STREAMS,
         query: PAGE_QUERY,
       },
@@ -63,7 +63,7 @@ export function streamRoutes({ streams }: Service): Route[] {
       '/v1/streams',
       {
         call: 'StreamService/CreateStream',
-        summary: 'Make a stream',
+        summary: 'Create a stream',
         answer: answers.STREAM_SUMMARY,
         body: { [JSON_TYPE]: NEW_STREAM },
       },
@@ -77,7 +77,7 @@ export function streamRoutes({ streams }: Service): Route[] {
     apiRoute(
       'GET',
       '/v1/streams/{stream}',
-      { call: 'StreamService/GetStream', summary: 'What a stream holds, and how it is set', answer: answers.STREAM },
+      { call: 'StreamService/GetStream', summary: "Get a stream's state and settings", answer: answers.STREAM },
       async ({ caller, names, signal }) => json(200, infoToJson(await streams.show(caller, named(names), signal))),
     ),
     apiRoute(
@@ -85,7 +85,7 @@ export function streamRoutes({ streams }: Service): Route[] {
       '/v1/streams/{stream}',
       {
         call: 'StreamService/SetStream',
-        summary: 'Change settings; what is left out stays as it is',
+        summary: 'Update a stream; omitted settings are unchanged',
         answer: answers.STREAM,
         body: { [JSON_TYPE]: CHANGES },
       },

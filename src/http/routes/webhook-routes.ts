@@ -11,7 +11,7 @@ import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
 const COUNT = { type: 'integer', minimum: 1 } as const;
 
 const SETTINGS = {
-  url: { type: 'string', description: 'http or https', examples: ['https://shop.example/hook'] },
+  url: { type: 'string', description: 'target URL (http or https)', examples: ['https://shop.example/hook'] },
   filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
   format: { type: 'string', enum: WEBHOOK_FORMATS },
@@ -21,12 +21,12 @@ const SETTINGS = {
   backoffMaxMs: COUNT,
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: { type: 'integer', minimum: 0 },
-  maxPerMinute: { type: 'integer', minimum: 0, description: 'requests; 0: no limit' },
+  maxPerMinute: { type: 'integer', minimum: 0, description: 'request rate limit; 0 for no limit' },
 } as const;
 
 const SECRET = {
   type: 'string',
-  description: 'whsec_ and the Base64 of 24 to 64 random bytes; absent: one is made',
+  description: 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)',
 } as const;
 
 const NEW_WEBHOOK = {
@@ -44,11 +44,13 @@ const ROTATION = {
   type: 'object',
   properties: {
     secret: SECRET,
-    overlapMs: { type: 'integer', minimum: 0, description: 'so long the secrets before it sign, too' },
+    overlapMs: { type: 'integer', minimum: 0, description: 'how long to keep signing with old secrets' },
   },
 } as const satisfies Schema;
 
-const LIMIT = { limit: { type: 'integer', minimum: 1, description: 'so many; default: all' } } as const;
+const LIMIT = {
+  limit: { type: 'integer', minimum: 1, description: 'maximum number of attempts (default: all)' },
+} as const;
 
 const OVERLAP_MS = 24 * 60 * 60 * 1000;
 
@@ -61,7 +63,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       WEBHOOKS,
       {
         call: 'WebhookService/ListWebhooks',
-        summary: 'List webhooks, by name',
+        summary: 'List webhooks',
         answer: answers.WEBHOOKS,
         query: PAGE_QUERY,
       },
@@ -77,7 +79,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       WEBHOOKS,
       {
         call: 'WebhookService/CreateWebhook',
-        summary: 'Make a webhook; the answer alone has its secret',
+        summary: 'Create a webhook and return its secret',
         answer: answers.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: NEW_WEBHOOK },
       },
@@ -93,7 +95,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       `${WEBHOOKS}/{name}`,
       {
         call: 'WebhookService/GetWebhook',
-        summary: 'Where a webhook sends events, and how far it is',
+        summary: "Get a webhook's settings and progress",
         answer: answers.WEBHOOK,
       },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.show(caller, named(names)))),
@@ -103,7 +105,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       `${WEBHOOKS}/{name}`,
       {
         call: 'WebhookService/SetWebhook',
-        summary: 'Change settings of a webhook; what is left out stays as it is',
+        summary: 'Update a webhook; omitted settings are unchanged',
         answer: answers.WEBHOOK,
         body: { [JSON_TYPE]: CHANGES },
       },
@@ -132,7 +134,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
       `${WEBHOOKS}/{name}/deliveries`,
       {
         call: 'WebhookService/ListWebhookAttempts',
-        summary: 'The last attempts, the newest first',
+        summary: 'List recent delivery attempts, newest first',
         answer: answers.ATTEMPTS,
         query: LIMIT,
       },
@@ -144,7 +146,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/pause`,
-      { call: 'WebhookService/PauseWebhook', summary: 'Send nothing from now on', answer: answers.WEBHOOK },
+      { call: 'WebhookService/PauseWebhook', summary: 'Pause a webhook', answer: answers.WEBHOOK },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.pause(caller, named(names)))),
     ),
     apiRoute(
@@ -152,7 +154,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
       `${WEBHOOKS}/{name}/resume`,
       {
         call: 'WebhookService/ResumeWebhook',
-        summary: 'Go on with the event that it paused with',
+        summary: 'Resume a webhook',
         answer: answers.WEBHOOK,
       },
       async ({ caller, names }) => json(200, webhookToJson(await webhooks.resume(caller, named(names)))),
@@ -162,7 +164,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
       `${WEBHOOKS}/{name}/test`,
       {
         call: 'WebhookService/TestWebhook',
-        summary: 'Send an event that is none of the stream',
+        summary: 'Send a test event',
         answer: answers.ATTEMPT,
       },
       async ({ caller, names }) => json(200, attemptToJson(await webhooks.test(caller, named(names)))),
@@ -172,7 +174,7 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
       `${WEBHOOKS}/{name}/secret`,
       {
         call: 'WebhookService/RotateWebhookSecret',
-        summary: 'Sign with a new secret; the answer alone has it',
+        summary: "Rotate a webhook's secret and return the new one",
         answer: answers.WEBHOOK_WITH_SECRET,
         body: { [JSON_TYPE]: ROTATION },
       },

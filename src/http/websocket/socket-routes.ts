@@ -13,7 +13,7 @@ export function socketRoutes(service: Service): Route[] {
   };
   const operation = {
     call: 'EventService/Socket',
-    summary: 'Publish and follow',
+    summary: 'Publish and subscribe over a WebSocket',
     isOpen: true,
     isSocket: true,
   } as const;
