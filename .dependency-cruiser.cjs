@@ -7,6 +7,7 @@ const FLOORS = [
   'cli',
   'src/node',
   'src/offline',
+  'src/migrate',
   'src/grpc',
   'src/http',
   'src/service',

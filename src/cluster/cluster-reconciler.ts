@@ -5,8 +5,10 @@ import {
   clusterCommand,
   type Founding,
   isDrained,
+  type KeyPins,
   standingOf,
   successorsOf,
+  UNPINNED,
 } from '../machine/cluster/index.js';
 import type { Clock, Logger } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
@@ -30,6 +32,8 @@ export interface ClusterReconcilerOptions {
   readonly isLetGo: (seat: Seat) => Promise<boolean>;
   /** The others that are linked with this node now. */
   readonly others: () => readonly Speaker[];
+  /** The keys that this node has pinned for migrated members. */
+  readonly pins: () => KeyPins;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -69,7 +73,16 @@ export class ClusterReconciler extends LeaderLoop {
       membership,
       members.committed,
     ]);
-    return nextCommand(self.actor, cluster.state, configurations, [self, ...others()]);
+    return nextCommand(self.actor, cluster.state, configurations, [self, ...others()]) ?? this.nextPin();
+  }
+
+  private nextPin(): ClusterCommand | undefined {
+    const { cluster, self, pins } = this.options;
+    for (const [instance, fingerprint] of Object.entries(pins())) {
+      if (fingerprint !== UNPINNED && cluster.state.migratedKeys?.[instance] === UNPINNED)
+        return clusterCommand('member-key', self.actor, { instance, fingerprint });
+    }
+    return undefined;
   }
 
   /** Nobody tells when a configuration without a member is committed, or when a successor is ready. */

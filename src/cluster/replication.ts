@@ -1,6 +1,13 @@
 import { type ActorId, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type CatalogueEntry, CLUSTER_KIND, isHeldBy, mayName, streamOf } from '../machine/cluster/index.js';
+import {
+  type CatalogueEntry,
+  CLUSTER_KIND,
+  isHeldBy,
+  type KeyPins,
+  mayName,
+  streamOf,
+} from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
 import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
 import {
@@ -47,6 +54,7 @@ export interface ReconcilingOptions {
     isLinkedWith(seat: Seat): boolean;
     /** What the other nodes that are linked with this one say of themselves. */
     callers(): readonly Speaker[];
+    pins?(): KeyPins;
     /**
      * Asks a member for {@link Replication.hasLetGo}. Absent: every stream is on every node, and nobody has to be
      * asked.
@@ -264,6 +272,7 @@ export class Replication {
         groups,
         founding: { ...founding, streams: founded },
         others: () => links.callers(),
+        pins: () => links.pins?.() ?? {},
         isLetGo,
       }),
       away: new AwayReconciler({ ...shared, replaceAfterMs }),

@@ -58,6 +58,7 @@ const CLUSTER_KINDS = {
   'api-key-revoked': { code: 22, since: 1, isTakenUnderPressure: true },
   'stream-restored': { code: 23, since: 1, isTakenUnderPressure: true },
   'api-key-secret': { code: 24, since: 1, isTakenUnderPressure: true },
+  'member-key': { code: 25, since: VERSION_4, isTakenUnderPressure: true },
   user: { code: 30, since: 1 },
   'user-password': { code: 31, since: 1, isTakenUnderPressure: true },
   'user-deleted': { code: 32, since: 1, isTakenUnderPressure: true },

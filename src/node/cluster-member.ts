@@ -10,18 +10,20 @@ import {
   isHeldBy,
   streamOf,
 } from '../machine/cluster/index.js';
+import { VERSION_4 } from '../machine/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
+import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
-import { type RecoveredGroup, systemClock } from '../raft-group/index.js';
+import { systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
 import { type LevelStorage, type NodeDirectory, type SpaceGuard, setAsideFolders } from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, incarnationOf, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
-import { checkingPackedBody, type IndexedMembership, NodeKey, type VersionRange } from '../wire/index.js';
+import { checkingPackedBody, NodeKey, type VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
-import { KnownCluster } from './known-cluster.js';
+import { instancesBefore, KnownCluster } from './known-cluster.js';
 import type { NodeSecurity } from './node-security.js';
 import {
   countedEvents,
@@ -75,6 +77,7 @@ export async function joinCluster({ storage, directory }: NodeParts, self: Membe
   await create(CLUSTER_GROUP, CLUSTER_GROUP_NAME, CLUSTER_KIND.name);
   await create(DEFAULT_GROUP, DEFAULT_STREAM, STREAM_KIND.name);
   await directory.follow(clusterId, self, founded);
+  if (founded.migratedKeys !== undefined) await directory.known.pin(founded.migratedKeys);
   await directory.joinCluster(clusterId);
 }
 
@@ -88,6 +91,7 @@ export class ClusterMember {
   private readonly options: ClusterMemberOptions;
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
+  private readonly bootstrap: ClusterBootstrap;
   private setAside: SetAsideWatch | undefined;
   private farewell: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
@@ -102,6 +106,8 @@ export class ClusterMember {
     known.follow(stored);
     versions.follow(stored.activeVersion);
     const logger = logging.logger('peer');
+    const removed = instancesBefore(storage.group(DEFAULT_GROUP).recovered);
+    const bootstrap = new ClusterBootstrap({ directory, clusterId, stored, removed, logger, onFatal });
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
     const checks = new ReadTurns(systemClock);
     const links: PeerLinks = new PeerLinks({
@@ -112,24 +118,29 @@ export class ClusterMember {
       boots,
       memory: directory.known,
       members: known.members,
-      former: instancesBefore(recovered),
+      former: [...instancesBefore(recovered), ...bootstrap.former],
+      migratedKeys: bootstrap.keys,
       membership: { versions: () => versions.range, vouchers: () => known.vouchers, confirmed },
       events: countedEvents(metrics, () => replication),
       checkBody: (body) => inTurns(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
       // A peer says where it is: perhaps elsewhere than the cluster's state does.
       onCaller: () => {
         replication.peerCalled();
-        formation.setMembers(known.members.map((member) => links.located(member)));
+        formation.setMembers(
+          known.members.map((member) => links.located(member)),
+          bootstrap.keys.pins,
+        );
       },
       onFatal,
       logger,
       security: options.channel,
     });
-    const replication = replicationOver(links, options, (...elected) => {
+    const replication = replicationOver(links, options, bootstrap, (...elected) => {
       for (const listener of this.electionListeners) listener(...elected);
     });
     this.options = options;
     this.known = known;
+    this.bootstrap = bootstrap;
     this.links = links;
     this.replication = replication;
     this.discovery = new PeerDiscovery({
@@ -156,12 +167,18 @@ export class ClusterMember {
     return present(this.replication.streams.get(DEFAULT_GROUP), 'the stream default is stored here');
   }
 
+  /** The node was migrated from release a8c31cb, and group 0 has yet to elect its first leader. */
+  get isMigrating(): boolean {
+    const { leader, tail } = this.replication.cluster.group;
+    return this.options.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
+  }
+
   /** Why this node knows no leader of the stream `default`, in sentences for people; none where it does. */
   reasonsLeaderless(): string[] {
     const { self } = this.options;
     const { leader, membership } = this.stream.group;
     if (this.replication.cluster.group.members.hasLeft) return [REMOVED];
-    if (leader !== undefined) return [];
+    if (leader !== undefined) return this.isMigrating ? ['the cluster is finishing its migration'] : [];
     const links = this.links.states();
     const away = this.members.filter(({ actor }) => actor !== self.actor && links.get(actor) !== 'open');
     const isMember = membership.members.some(({ instance }) => instance === self.instance);
@@ -256,11 +273,13 @@ export class ClusterMember {
     replication.cluster.onChange((state) => this.follow(state));
     replication.start();
     links.start();
+    this.bootstrap.start(replication.cluster, stream.group);
     const peerLogger = logging.logger('peer');
     storage.heal(links);
     const peers = {
       isLinkedWith: (other: Seat) => links.isLinkedWith(other),
       callers: () => links.callers(),
+      pins: () => this.bootstrap.keys.pins,
       hasLetGo,
     };
     replication.reconcile({
@@ -282,6 +301,7 @@ export class ClusterMember {
 
   stop(): void {
     this.replication.stop();
+    this.bootstrap.stop();
     this.discovery.stop();
     this.setAside?.stop();
     clearTimeout(this.farewell);
@@ -291,26 +311,20 @@ export class ClusterMember {
   private follow(state: ClusterState): void {
     const { known, links } = this;
     const { versions, formation, directory, founded, self, onFatal } = this.options;
+    const { keys } = this.bootstrap;
     versions.follow(state.activeVersion);
+    if (state.activeVersion >= VERSION_4) directory.noteVersion4().catch(onFatal);
+    if (state.migratedKeys !== undefined) keys.follow(state.migratedKeys);
     links.setMembers(known.follow(state));
-    formation.setMembers(known.members.map((member) => links.located(member)));
+    formation.setMembers(
+      known.members.map((member) => links.located(member)),
+      keys.pins,
+    );
     directory.follow(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
     if (!known.hasSelf) return;
     clearTimeout(this.farewell);
     this.farewell = setTimeout(() => links.setMembers(known.members), LIMITS.farewellMs).unref();
   }
-}
-
-/**
- * The nodes that had been members before the configuration that is known to be committed. A later one may name more:
- * one of these may lead the cluster by now, and only a leader can tell that it is committed.
- */
-function instancesBefore({ memberships, commitIndex }: RecoveredGroup): string[] {
-  const instancesOf = ({ membership }: IndexedMembership): string[] =>
-    membership.members.map(({ instance }) => instance);
-  const committed = memberships.filter(({ index }) => index <= commitIndex);
-  const since = new Set(memberships.slice(committed.length - 1).flatMap(instancesOf));
-  return committed.flatMap(instancesOf).filter((instance) => !since.has(instance));
 }
 
 /** What the node knew when it was stopped, or was told when the cluster formed. */
@@ -321,7 +335,12 @@ function toldOf({ self, founded, directory }: ClusterMemberOptions): Constructor
 }
 
 /** This node's part in each group. Nothing is decided before it is started. */
-function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElected: OnElected): Replication {
+function replicationOver(
+  links: PeerLinks,
+  options: ClusterMemberOptions,
+  { noOpPayload }: ClusterBootstrap,
+  onElected: OnElected,
+): Replication {
   const { config, logging, metrics, storage, space, self, versions, onFatal } = options;
   const raftLogger = logging.logger('raft');
   const guard = new AddressGuard(config.webhookNetworks);
@@ -336,7 +355,7 @@ function replicationOver(links: PeerLinks, options: ClusterMemberOptions, onElec
     },
     streamObserver: observeStream(metrics, raftLogger, group),
     webhooks,
-    ...(group === DEFAULT_GROUP ? { initialSettings: config.retention } : {}),
+    ...(group === DEFAULT_GROUP ? { initialSettings: config.retention, noOpPayload } : {}),
   });
   const replication = new Replication({
     storage,

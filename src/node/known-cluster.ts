@@ -1,5 +1,7 @@
 import type { Member, Seat, Voucher } from '../base/index.js';
 import type { ClusterState } from '../machine/cluster/index.js';
+import type { RecoveredGroup } from '../raft-group/index.js';
+import type { IndexedMembership } from '../wire/index.js';
 
 /** What a node knows of its cluster's members: by group 0, and until that tells, by what it was told when it joined. */
 export class KnownCluster {
@@ -38,4 +40,16 @@ export class KnownCluster {
   private isAmong(members: readonly Seat[]): boolean {
     return members.some(({ instance }) => instance === this.self.instance);
   }
+}
+
+/**
+ * The nodes that had been members before the configuration that is known to be committed. A later one may name more:
+ * one of these may lead the cluster by now, and only a leader can tell that it is committed.
+ */
+export function instancesBefore({ memberships, commitIndex }: RecoveredGroup): string[] {
+  const instancesOf = ({ membership }: IndexedMembership): string[] =>
+    membership.members.map(({ instance }) => instance);
+  const committed = memberships.filter(({ index }) => index <= commitIndex);
+  const since = new Set(memberships.slice(committed.length - 1).flatMap(instancesOf));
+  return committed.flatMap(instancesOf).filter((instance) => !since.has(instance));
 }

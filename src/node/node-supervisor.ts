@@ -1,5 +1,6 @@
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { MACHINES, missingGroups } from '../cluster/index.js';
+import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../migrate/index.js';
 import { systemClock } from '../raft-group/index.js';
 import {
   BallastFile,
@@ -112,6 +113,15 @@ class NodeSupervisor {
         actor,
         hasPeers: peerAddresses.length > 0,
         ballasted: ballastedDisk(nodeDisk, ballast),
+        prepare: async (path) => {
+          await requireKnownFormats(path);
+          await migrateDirectory({
+            path,
+            actor,
+            logger: logging.logger('storage'),
+            beforeCommit: (cluster) => requireLegacyPeersStopped(cluster, peerAddresses),
+          });
+        },
       }),
     );
     const { predecessor } = directory.identity;

@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
+import { VERSION_4 } from '../machine/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, handOver, type Service } from '../service/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
@@ -47,6 +48,7 @@ export class FlotillaNode implements Inside {
       this.settle = resolve;
     });
     this.versions = new SpokenVersions(parts.versions ?? SPOKEN_VERSIONS, logging.logger('node'));
+    if (directory.needsVersion4 && directory.identity.clusterId !== undefined) this.versions.follow(VERSION_4);
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
@@ -216,8 +218,10 @@ export class FlotillaNode implements Inside {
     }
   }
 
-  private async announceReady({ stream: { group } }: ClusterMember): Promise<void> {
+  private async announceReady(member: ClusterMember): Promise<void> {
+    const { group } = member.stream;
     while (this.phase === 'serving' && group.leader === undefined) await group.roleChanged();
+    while (this.phase === 'serving' && member.isMigrating) await member.replication.cluster.group.roleChanged();
     if (this.phase === 'serving')
       this.parts.logging.logger('node').info({ address: this.address, httpPort: this.httpPort }, 'ready');
   }

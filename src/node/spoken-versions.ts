@@ -35,6 +35,6 @@ export class SpokenVersions implements ActiveVersion {
       );
     }
     if (active > this.active) this.logger.info({ version: active }, 'a version is active that all members speak');
-    this.active = active;
+    this.active = Math.max(this.active, active);
   }
 }

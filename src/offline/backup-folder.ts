@@ -5,6 +5,7 @@ import { makeDirectories } from '../storage/directory/index.js';
 import { type Disk, readCheckedFile, replaceCheckedFile } from '../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import {
+  CHECKPOINT_FORMATS,
   type Checkpoint,
   decodeCheckpoint,
   follows,
@@ -34,8 +35,13 @@ export interface RecordsFile extends BackupFile {
   readonly tail: LogTail;
 }
 
+/** The manifest format of a backup that holds records of release a8c31cb. Release ad8c9e0 would misread them. */
+export const MIGRATED_MANIFEST = 2;
+
 /** What a backup consists of: what it does not name does not count. */
 export interface BackupManifest {
+  /** Default: 1. */
+  readonly format?: number;
   readonly stream: string;
   /** 32 hexadecimal digits each. */
   readonly clusterId: string;
@@ -75,7 +81,11 @@ export class BackupFolder {
 
   /** Without a manifest where there is no backup yet. Throws DATA_LOSS where the manifest is damaged. */
   static async open(path: string, disk: Disk = nodeDisk): Promise<BackupFolder> {
-    return new BackupFolder(path, disk, await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST)));
+    return new BackupFolder(
+      path,
+      disk,
+      await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST), MIGRATED_MANIFEST),
+    );
   }
 
   get manifest(): BackupManifest | undefined {
@@ -108,6 +118,13 @@ export class BackupFolder {
     if (decoded.before.index !== begin.index || decoded.before.checksum !== begin.checksum)
       throw this.damage(checkpoint, 'it is not what the first record builds on');
     return decoded;
+  }
+
+  /** Whether the backup may hold records of release a8c31cb. */
+  async hasLegacyData(): Promise<boolean> {
+    const { format, checkpoint } = this.requireManifest();
+    const start = Buffer.from((await this.readWhole(checkpoint)).subarray(0, 32)).toString();
+    return format === MIGRATED_MANIFEST || start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
   }
 
   /** The records of a file, verified; `before` is what the first of them must follow. */

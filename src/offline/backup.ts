@@ -1,6 +1,7 @@
 import { join, resolve } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import type { FlotillaClient, LogStart } from '../client/index.js';
+import { isLegacyState, marksLegacyRange } from '../machine/stream/index.js';
 import { replaceFile } from '../storage/disk/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, tailAfter } from '../wire/index.js';
 import {
@@ -8,6 +9,7 @@ import {
   type BackupManifest,
   CHECKPOINT,
   holdBackupFolder,
+  MIGRATED_MANIFEST,
   type RecordsFile,
   recordsFileName,
   sha256Of,
@@ -15,7 +17,7 @@ import {
 } from './backup-folder.js';
 
 /** What a backup holds. */
-export interface BackupSummary extends Omit<BackupManifest, 'begin' | 'checkpoint' | 'files'> {
+export interface BackupSummary extends Omit<BackupManifest, 'format' | 'begin' | 'checkpoint' | 'files'> {
   readonly directory: string;
   /** Of the log entries that it holds; `lastIndex` is the commit index it was taken at. */
   readonly firstIndex: number;
@@ -213,10 +215,12 @@ export class BackupWriter {
     if (checkpoint === undefined)
       throw new FlotillaError('INTERNAL', 'a new backup needs what its first record builds on');
     await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
+    const { before, state } = decodeCheckpoint(checkpoint);
     return new BackupWriter(options, {
+      ...(isLegacyState(state) && { format: MIGRATED_MANIFEST }),
       ...subject,
       confirmed: false,
-      begin: decodeCheckpoint(checkpoint).before,
+      begin: before,
       checkpoint: { name: CHECKPOINT, bytes: checkpoint.byteLength, sha256: sha256Of(checkpoint) },
       files: [],
     });
@@ -225,6 +229,7 @@ export class BackupWriter {
   /** The record that follows the last one. A promise where a file is full and is written. */
   add(record: LogRecord): Promise<void> | undefined {
     const { bytes } = record;
+    if (marksLegacyRange(record)) this.manifest = { ...this.manifest, format: MIGRATED_MANIFEST };
     if (this.used > 0 && this.used + bytes.byteLength > this.fileBytes)
       return this.flush(false).then(() => this.add(record));
     this.tail = tailAfter(record);

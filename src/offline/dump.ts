@@ -3,11 +3,12 @@ import { join } from 'node:path';
 import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
 import { DEFAULT_STREAM, type EventId, formatEventId } from '../event/index.js';
-import { type ClusterState, isHeldBy, streamNamed } from '../machine/cluster/index.js';
+import { ClusterMachine, type ClusterState, isHeldBy, streamNamed } from '../machine/cluster/index.js';
 import { StreamMachine } from '../machine/stream/index.js';
+import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
-import { nodeDisk } from '../storage/level/index.js';
+import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import {
@@ -19,7 +20,7 @@ import {
   type LogRecord,
   selectEvents,
 } from '../wire/index.js';
-import { type HeldNode, isThere, type StoppedNodeAddress, withHeldNode, withMirror } from './held-node.js';
+import { type HeldNode, type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
 /** How far a dump goes: an event's counter, and its actor where that is said. */
@@ -117,8 +118,10 @@ async function withStoppedGroup<Result>(
 }
 
 /** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */
-export function heldClusterState(held: HeldNode): Promise<ClusterState> {
-  return withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
+export async function heldClusterState(held: HeldNode): Promise<ClusterState> {
+  const identity = await readIdentity(held.path).catch(() => undefined);
+  if (identity !== undefined && needsMigration(identity)) return ClusterMachine.initial().state;
+  return await withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
 }
 
 /** By the catalogue, as the node has it. Throws NOT_FOUND where it has no such stream. */

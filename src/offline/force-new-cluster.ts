@@ -5,6 +5,7 @@ import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
+import { legacyMembersOf, migrateDirectory, needsMigration, requireKnownFormats } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import type { RecoveredGroup } from '../raft-group/index.js';
 import {
@@ -18,11 +19,11 @@ import {
   writePlan,
 } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
-import { lockDirectory, nodeDisk } from '../storage/level/index.js';
+import { lockDirectory, nodeDisk, withMirror } from '../storage/level/index.js';
 import { segmentsPath } from '../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../storage/segment/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { type StoppedNodeAddress, withHeldNode, withMirror } from './held-node.js';
+import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import {
   beginNewCluster,
   clusterStateIn,
@@ -115,9 +116,19 @@ export async function recoverSurvivor(
   options: SurvivorOptions,
   newClusterId = randomBytes(16).toString('hex'),
 ): Promise<Survivor> {
-  return await withStoppedNode(options, async (folder) => {
-    const { path, disk } = folder;
+  return await withStoppedNode(options, async (found) => {
+    const { path, disk } = found;
+    await requireKnownFormats(path);
     const begun = await readPlan(disk, path);
+    if (begun !== undefined && needsMigration(found.identity))
+      throw refused(`release a8c31cb began the recovery of ${path}: finish it with that release`);
+    await migrateDirectory({
+      path,
+      disk,
+      actor: found.identity.actor,
+      beforeCommit: async (_cluster, log) => requireRecoverable(found, new Map([[DEFAULT_GROUP, log]])),
+    });
+    const folder = await survivorFolder(options);
     const { plan, lostStreams } = begun ? { plan: begun, lostStreams: [] } : await begin(folder, newClusterId);
     const { clusterId, groups } = plan;
     for (const { group, incarnation } of groups) await renewIncarnation(folder, group, incarnation);
@@ -135,16 +146,10 @@ async function begin(
   folder: StoppedFolder,
   clusterId: string,
 ): Promise<{ plan: NewClusterPlan; lostStreams: LostStream[] }> {
-  const { path, identity, disk } = folder;
+  const { path, disk } = folder;
   const held = await heldBy(folder);
   const { logs, streams } = held;
-  const memberships = [...logs.values()].map((log) => latestOf(log.memberships));
-  // Other streams may have been on their way to this node, or away from it.
-  const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
-  if (!everywhere.every((log) => isMember(latestOf(log.memberships), identity)))
-    throw refused(`${path} is no member of its cluster, as far as its log tells: recover another survivor`);
-  if (memberships.every((membership) => isOnlyVoter(membership, identity.actor)))
-    throw refused(`${path} needs nobody else to go on: start it, there is nothing to recover from`);
+  requireRecoverable(folder, logs);
   const groups = [...logs.keys()].map((group) => ({
     group,
     incarnation: incarnationOf(clusterId, group === CLUSTER_GROUP ? CLUSTER_GROUP_NAME : nameOf(group, streams)),
@@ -152,6 +157,19 @@ async function begin(
   const plan = { clusterId, groups };
   await writePlan(disk, path, plan);
   return { plan, lostStreams: lostWith(held) };
+}
+
+function requireRecoverable({ path, identity }: StoppedFolder, all: Held['logs']): void {
+  const logs = new Map(all);
+  // Group 0 of a migrated node stays empty until a majority has started.
+  if (identity.migration !== undefined && logs.get(CLUSTER_GROUP)?.tail.index === 0) logs.delete(CLUSTER_GROUP);
+  const memberships = [...logs.values()].map((log) => latestOf(log.memberships));
+  // Other streams may have been on their way to this node, or away from it.
+  const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
+  if (!everywhere.every((log) => isMember(latestOf(log.memberships), identity)))
+    throw refused(`${path} is no member of its cluster, as far as its log tells: recover another survivor`);
+  if (memberships.every((membership) => isOnlyVoter(membership, identity.actor)))
+    throw refused(`${path} needs nobody else to go on: start it, there is nothing to recover from`);
 }
 
 async function survivorFolder({ dataDir, actor, disk = nodeDisk }: SurvivorOptions): Promise<StoppedFolder> {
@@ -201,7 +219,13 @@ async function heldBy(folder: StoppedFolder): Promise<Held> {
   const nothing = { members: [], streams: [] };
   const state = logs.has(CLUSTER_GROUP) ? await clusterStateIn(storage.group(CLUSTER_GROUP)) : nothing;
   await storage.close();
-  return { logs, members: state.members, streams: state.streams };
+  const stream = logs.get(DEFAULT_GROUP);
+  const isLegacy = state.members.length === 0 && stream !== undefined;
+  return {
+    logs,
+    members: isLegacy ? legacyMembersOf(latestOf(stream.memberships)) : state.members,
+    streams: state.streams,
+  };
 }
 
 /** Without opening the log: where this was interrupted, its segments are of two incarnations. */

@@ -22,6 +22,7 @@ import {
 import { unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
+import { DEFAULT_GROUP, DEFAULT_STREAM } from '../stream/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
 import { type InspectedMembership, withClusterFields } from './compat/deprecated-fields.js';
 import { heldClusterState } from './dump.js';
@@ -96,7 +97,8 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
       const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath, cluster);
       const last = journaled?.get(group)?.at(-1)?.index;
       const isAhead = last !== undefined && found.segments.every(({ records }) => (records?.to ?? 0) < last);
-      groups.push({ ...found, stream: streamOf({ streams }, group)?.name, ...(isAhead && { journaledThrough: last }) });
+      const stream = group === DEFAULT_GROUP ? DEFAULT_STREAM : streamOf({ streams }, group)?.name;
+      groups.push({ ...found, stream, ...(isAhead && { journaledThrough: last }) });
     }
     return { path, actor, identity: await identityOf(path), groups, bytes: await bytesIn(path) };
   });

@@ -13,11 +13,13 @@ import {
 import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
 import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../machine/cluster/index.js';
 import type { RecordKind } from '../machine/index.js';
+import { bootstrapCheckpoint } from '../migrate/index.js';
 import { isVoter } from '../raft/index.js';
 import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
 import { type LevelStorage, openStorage } from '../storage/index.js';
+import { DEFAULT_GROUP } from '../stream/index.js';
 import {
   encodeMembership,
   type LogRecord,
@@ -70,6 +72,17 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
       const { hardState, tail, memberships } = log.recovered;
       if (isOnlyMember(latestOf(memberships), identity)) {
         log.noteCommitted(tail.index);
+        continue;
+      }
+      if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
+        // The majority was lost before the migration could fill group 0. The node announces its address at start.
+        const alone = {
+          ...aloneWith(identity),
+          members: [{ actor: identity.actor, instance: identity.instance, address: '' }],
+        };
+        const { incarnation } = storage.group(DEFAULT_GROUP).recovered;
+        const snapshot = bootstrapCheckpoint(cluster.clusterId, alone, incarnation);
+        await storage.persist([{ group, records: [], snapshot }]);
         continue;
       }
       const next = { term: term(hardState.term + 1), vote: identity.actor };

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { invalidArgument } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
-import { encodeCheckpoint, type LogTail } from '../wire/index.js';
+import { CHECKPOINT_FORMATS, encodeCheckpoint, type LogTail } from '../wire/index.js';
 import { summaryOf } from './backup.js';
 import { backupsIn } from './backup-all.js';
 import { BackupFolder } from './backup-folder.js';
@@ -45,7 +45,8 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
       onProgress?.(tail.nextCounter - 1);
     }
   }
-  const copy = { checkpoint: encodeCheckpoint(checkpoint), records };
+  const format = (await backup.hasLegacyData()) ? CHECKPOINT_FORMATS.migrated : CHECKPOINT_FORMATS.plain;
+  const copy = { checkpoint: encodeCheckpoint(checkpoint, format), records };
   const { incarnation } = await client.restoreLog(stream, copy, { replicas });
   return {
     backup: summary,

@@ -11,18 +11,18 @@ import {
   type NodeIdentity,
   newIdentity,
   nodePathOf,
+  VERSION_4_IDENTITY,
   writeIdentity,
 } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
-import { lockDirectory, nodeDisk } from '../storage/level/index.js';
+import { isThere, lockDirectory, nodeDisk } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
 import { backupsIn } from './backup-all.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
-import { isThere } from './held-node.js';
 import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAll } from './new-cluster-membership.js';
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
 
@@ -102,7 +102,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (lock === undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
-    const folder = { path, identity: { ...newIdentity(actor), clusterId }, disk };
+    const folder = { path, identity: { ...newIdentity(actor), format: VERSION_4_IDENTITY, clusterId }, disk };
     const streams = await fill(folder, sources, options).finally(() => lock.release());
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type LogIndex, messageOf } from '../base/index.js';
+import { FlotillaError, type LogIndex, messageOf } from '../base/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { type JournaledRecords, journaledAfter, type Marker } from '../storage/log/index.js';
 import { namespacesPath, verifyIndex } from '../storage/namespace-index/index.js';
@@ -189,6 +189,7 @@ export class GroupVerification {
     try {
       await scan.run(directory, this.scratchPath);
     } catch (error) {
+      if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
       this.damaged(databasePath(directory), messageOf(error), remedy);
     }
     this.records += scan.records;

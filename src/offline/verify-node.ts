@@ -1,6 +1,7 @@
 import { join } from 'node:path';
-import { type ActorId, messageOf } from '../base/index.js';
+import { type ActorId, FlotillaError, messageOf } from '../base/index.js';
 import { missingGroups } from '../cluster/index.js';
+import { needsMigration } from '../migrate/index.js';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -70,6 +71,8 @@ export async function verifyNode(
         what: `missing, and the node belongs to cluster ${identity.clusterId}`,
         remedy: 'replace',
       });
+    else if (identity !== undefined && needsMigration(identity))
+      notes.push(`${path} was written by release a8c31cb; the next start migrates it`);
     else if (identity?.clusterId !== undefined)
       for (const group of missingGroups(groupIdsAmong(names)))
         damages.push({
@@ -126,6 +129,7 @@ async function verifyJournal(groupsPath: string, damages: Damage[]): Promise<Jou
   try {
     return await readJournal(nodeDisk, groupsPath);
   } catch (error) {
+    if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
     const file = journalPath(groupsPath);
     damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy: 'replace' });
     return new Map();

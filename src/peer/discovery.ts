@@ -5,6 +5,7 @@ import { type NodeKey, proto } from '../wire/index.js';
 import type { Introduction } from './founding.js';
 import { askOnce, CallerHandshake } from './handshake.js';
 import { type Hello, isAddress } from './hello.js';
+import type { MigratedKeys } from './migrated-keys.js';
 
 /** How long one introduction may take. */
 const INTRODUCE_TIMEOUT_MS = 1000;
@@ -19,8 +20,11 @@ export interface Application {
   /** The hello, but for the member that is asked. */
   readonly hello: Omit<Hello, 'wanted'>;
   readonly key: NodeKey;
+  readonly migratedKeys?: MigratedKeys | undefined;
   /** The key of the member whose seat it asks for. */
   readonly predecessor?: NodeKey | undefined;
+  /** That member's instance id. Default: the fingerprint of its key. */
+  readonly predecessorInstance?: string | undefined;
 }
 
 /** Tests give another one. */
@@ -45,13 +49,13 @@ export class RpcDiscoveryClient {
    * another is to be asked, with UNREACHABLE where another node answers.
    */
   async join(address: string, member: Member, application: Application): Promise<proto.JoinResponse> {
-    const { hello, key, predecessor } = application;
-    const handshake = new CallerHandshake({ ...hello, wanted: member }, key, 'Join');
+    const { hello, key, predecessor, predecessorInstance, migratedKeys } = application;
+    const handshake = new CallerHandshake({ ...hello, wanted: member }, key, 'Join', migratedKeys);
     const options = { metadata: handshake.metadata, timeoutMs: JOIN_TIMEOUT_MS };
     try {
       return await askOnce(this.clientOf(address).duplex('join', options), handshake, () => ({
         proof: handshake.proof(),
-        predecessorInstance: predecessor?.instance ?? '',
+        predecessorInstance: predecessor === undefined ? '' : (predecessorInstance ?? predecessor.instance),
         predecessorKey: predecessor?.publicKey ?? NOTHING,
         predecessorSignature: predecessor === undefined ? NOTHING : handshake.signature(predecessor),
       }));
@@ -112,8 +116,8 @@ export async function meet(
   clusterId = '',
 ): Promise<Introduction> {
   const answer = await client.introduce(address, { self: memberToProto(self), clusterId });
-  const { peerAddresses, withoutAddresses, protocolVersion: lowest, highestVersion } = answer;
-  if (peerAddresses.length > LIMITS.peerAddresses || withoutAddresses.length > LIMITS.peerAddresses)
+  const { peerAddresses, withoutAddresses, protocolVersion: lowest, highestVersion, migratedKeys } = answer;
+  if ([peerAddresses, withoutAddresses, migratedKeys].some(({ length }) => length > LIMITS.peerAddresses))
     throw invalidArgument(`it names more than ${LIMITS.peerAddresses} peers`);
   return {
     self: memberFromProto(answer.self),
@@ -123,6 +127,9 @@ export async function meet(
     known: membersFromProto(answer.known),
     promised: membersFromProto(answer.promised),
     without: withoutAddresses,
+    ...(migratedKeys.length > 0 && {
+      migratedKeys: Object.fromEntries(migratedKeys.map(({ instanceId, fingerprint }) => [instanceId, fingerprint])),
+    }),
     // A node that speaks one version says only that.
     versions: { lowest, highest: Math.max(lowest, highestVersion) },
   };

@@ -1,4 +1,5 @@
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
+import type { KeyPins } from '../machine/cluster/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
@@ -24,6 +25,7 @@ import {
   type Silence,
   type Step,
 } from './founding.js';
+import { MigratedKeys } from './migrated-keys.js';
 
 /** Pause between two rounds of introductions, and its share that is random. */
 const ROUND_MS = 120;
@@ -96,6 +98,7 @@ export class Formation {
     this.announceFounded = resolve;
   });
   private members: readonly Member[] = [];
+  private pins: KeyPins = {};
   private waiting: readonly string[] = [];
   private wake: () => void = () => undefined;
 
@@ -183,7 +186,8 @@ export class Formation {
   }
 
   /** The members that nodes which ask later are told of. */
-  setMembers(members: readonly Member[]): void {
+  setMembers(members: readonly Member[], pins: KeyPins = {}): void {
+    this.pins = pins;
     this.members = members;
   }
 
@@ -200,6 +204,7 @@ export class Formation {
       protocolVersion: versions().lowest,
       highestVersion: versions().highest,
       withoutAddresses: [...this.without],
+      migratedKeys: Object.entries(this.pins).map(([instanceId, fingerprint]) => ({ instanceId, fingerprint })),
     };
   }
 
@@ -257,10 +262,13 @@ export class Formation {
   private async joinAt(address: string): Promise<Founded> {
     const answer = await this.ask(address);
     if ('reason' in answer) throw new FlotillaError('UNREACHABLE', answer.reason);
-    const { self: member, clusterId } = answer;
+    const { self: member, clusterId, migratedKeys: pins } = answer;
     if (clusterId === '') throw new FlotillaError('NOT_READY', 'it is in no cluster yet');
-    const joined = await this.discovery.join(address, member, this.applicationTo(clusterId));
-    return joinedTo(joined.clusterId, joined.members.map(memberFromProto), joined.vouchers.map(voucherFromProto));
+    const migratedKeys = pins && new MigratedKeys({ pins });
+    const joined = await this.discovery.join(address, member, { ...this.applicationTo(clusterId), migratedKeys });
+    const members = joined.members.map(memberFromProto);
+    const founded = joinedTo(joined.clusterId, members, joined.vouchers.map(voucherFromProto));
+    return migratedKeys === undefined ? founded : { ...founded, migratedKeys: migratedKeys.pins };
   }
 
   private applicationTo(clusterId: string): Application {
@@ -270,6 +278,7 @@ export class Formation {
       hello: { ...self, clusterId, bootCounter, boots, versions: versions(), link: 'control' },
       key: NodeKey.fromSecret(secret),
       predecessor: predecessor?.secret === undefined ? undefined : NodeKey.fromSecret(predecessor.secret),
+      predecessorInstance: predecessor?.instance,
     };
   }
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { ActorId, Member, Voucher } from '../base/index.js';
-import { actorIsTaken } from '../machine/cluster/index.js';
+import { actorIsTaken, type KeyPins } from '../machine/cluster/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
 import { foreign, requireCommonVersion } from './hello.js';
 
@@ -18,6 +18,7 @@ export interface Introduction {
   /** Addresses that it was told to wait for no longer. */
   readonly without: readonly string[];
   readonly versions: VersionRange;
+  readonly migratedKeys?: KeyPins;
 }
 
 /** An address of the closure that did not answer. */
@@ -36,6 +37,8 @@ export interface Founded {
   readonly members: readonly Member[];
   /** By these a node that joins is known to members that lag behind. */
   readonly vouchers: readonly Voucher[];
+  /** For a node that joins a migrated cluster. */
+  readonly migratedKeys?: KeyPins;
 }
 
 /** The member in whose place a node asks to be taken in. */

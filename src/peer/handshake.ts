@@ -3,6 +3,7 @@ import { FlotillaError, LIMITS, type Seat } from '../base/index.js';
 import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../rpc/index.js';
 import { instanceOf, isSignedBy, type NodeKey, type proto } from '../wire/index.js';
 import { foreign, type Hello, helloMetadata } from './hello.js';
+import type { MigratedKeys } from './migrated-keys.js';
 
 /*
  * A stream between nodes opens with a handshake, in which each side proves that
@@ -41,9 +42,11 @@ export class CallerHandshake {
   private readonly wanted: Seat;
   private readonly key: NodeKey;
   private readonly method: string;
+  private readonly migratedKeys: MigratedKeys | undefined;
   private calleeNonce: string | undefined;
 
-  constructor(hello: Hello, key: NodeKey, method: string) {
+  constructor(hello: Hello, key: NodeKey, method: string, migratedKeys?: MigratedKeys) {
+    this.migratedKeys = migratedKeys;
     this.key = key;
     this.method = method;
     this.wanted = hello.wanted;
@@ -67,7 +70,7 @@ export class CallerHandshake {
     const nonce = header(NONCE) ?? '';
     const text = signedText('callee', this.method, this.metadata, nonce);
     const proof = Buffer.from(header(PROOF) ?? '', 'hex');
-    if (instanceOf(publicKey) !== this.wanted.instance || !isSignedBy(publicKey, text, proof))
+    if (!isValid({ instance: this.wanted.instance, publicKey, signature: proof }, text, this.migratedKeys))
       throw foreign(`the node that listens there does not prove that it is actor ${this.wanted.actor}`);
     this.calleeNonce = nonce;
   }
@@ -103,15 +106,22 @@ interface Claim {
   readonly signature: Uint8Array;
 }
 
+function isValid({ instance, publicKey, signature }: Claim, text: string, keys: MigratedKeys | undefined): boolean {
+  if (!isSignedBy(publicKey, text, signature)) return false;
+  return instanceOf(publicKey) === instance || keys?.accept(instance, publicKey) === true;
+}
+
 /** The other side of it. */
 export class CalleeHandshake {
   readonly hello: Hello;
   private readonly said: Readonly<Record<string, string>>;
   private readonly method: string;
+  private readonly migratedKeys: MigratedKeys | undefined;
   private readonly nonce = randomBytes(NONCE_BYTES).toString('hex');
 
   /** Sends the headers, which tell the caller which node answers. */
-  constructor(call: CallContext, hello: Hello, key: NodeKey, method: string) {
+  constructor(call: CallContext, hello: Hello, key: NodeKey, method: string, migratedKeys?: MigratedKeys) {
+    this.migratedKeys = migratedKeys;
     this.hello = hello;
     this.method = method;
     const names = [...Object.keys(helloMetadata(hello)), KEY, NONCE];
@@ -131,9 +141,8 @@ export class CalleeHandshake {
   }
 
   /** Whether the caller has the key of this instance. */
-  isProvedBy({ instance, publicKey, signature }: Claim): boolean {
-    if (instanceOf(publicKey) !== instance) return false;
-    return isSignedBy(publicKey, signedText('caller', this.method, this.said, this.nonce), signature);
+  isProvedBy(claim: Claim): boolean {
+    return isValid(claim, signedText('caller', this.method, this.said, this.nonce), this.migratedKeys);
   }
 }
 

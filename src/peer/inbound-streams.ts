@@ -3,6 +3,7 @@ import type { CallContext } from '../rpc/index.js';
 import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import { CalleeHandshake } from './handshake.js';
 import { type Boot, checkAddressee, foreign, type Hello, readHello, requireLaterBoot } from './hello.js';
+import type { MigratedKeys } from './migrated-keys.js';
 
 /** A stream that a peer has opened here. */
 export class InboundStream {
@@ -78,6 +79,7 @@ export interface InboundStreamsOptions {
   readonly clusterId: string;
   readonly self: Member;
   readonly key: NodeKey;
+  readonly migratedKeys?: MigratedKeys | undefined;
   readonly membership: MembershipView;
   /** Instances that were members once, as far as this node's log tells. */
   readonly former: Iterable<string>;
@@ -86,7 +88,7 @@ export interface InboundStreamsOptions {
 
 /** A member that the cluster's state, as this node has it, does not name yet. */
 interface Newcomer extends Member {
-  /** The index of its voucher. */
+  /** The index of its voucher; 0 if it was admitted without one, during a migration. */
   readonly index: number;
 }
 
@@ -115,12 +117,17 @@ export class InboundStreams {
     for (const { instance } of members) this.former.delete(instance);
     this.members = new Map(members.map((member) => [member.actor, member]));
     // The log has come to where they were taken in: from here on it tells of them.
-    for (const { actor, index } of this.newcomers.values())
-      if (index <= this.vouchedThrough) this.newcomers.delete(actor);
+    const unvouched = new Set<string>();
+    for (const { actor, instance, index } of this.newcomers.values()) {
+      if (index > this.vouchedThrough || this.options.migratedKeys?.isBootstrapping) continue;
+      this.newcomers.delete(actor);
+      if (index === 0 && this.members.get(actor)?.instance !== instance) unvouched.add(instance);
+    }
     const ours = this.options.membership.versions();
     for (const stream of this.streams.values()) {
       const { actor, instance, versions } = stream.caller;
       if (this.former.has(instance)) stream.end(foreign(`actor ${actor} is no longer a member`));
+      if (unvouched.has(instance)) stream.end(new FlotillaError('CANCELLED', 'a voucher is required now: reconnect'));
       // It is too old for the version that is active now.
       if (versions.highest < ours.lowest)
         stream.end(new FlotillaError('UPGRADE_NEEDED', `version ${ours.lowest} is active now`));
@@ -135,10 +142,10 @@ export class InboundStreams {
   /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED where it looks for another node. */
   greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
     const hello = readHello(call);
-    const { clusterId, self, membership, key } = this.options;
+    const { clusterId, self, membership, key, migratedKeys } = this.options;
     checkAddressee(hello, { ...self, clusterId, versions: membership.versions() });
     const kind = isOneOfMany ? `${method}/${++this.passedOn}` : method;
-    return new InboundStream(new CalleeHandshake(call, hello, key, method), call.peer, kind);
+    return new InboundStream(new CalleeHandshake(call, hello, key, method, migratedKeys), call.peer, kind);
   }
 
   /**
@@ -185,16 +192,17 @@ export class InboundStreams {
   }
 
   private requireSeat({ actor, instance, address }: Hello, vouchers: readonly Voucher[]): void {
-    const { clusterId, self } = this.options;
+    const { clusterId, self, migratedKeys } = this.options;
     if (this.former.has(instance))
       throw foreign(`actor ${actor} is no member of cluster ${clusterId} any more: it was removed`);
     const newcomer = this.newcomers.get(actor);
     const holder = newcomer ?? this.members.get(actor);
     if (holder?.instance === instance) return;
-    const trusted = [self, ...this.peers].map((member) => member.instance);
+    const trusted = [self, ...this.peers].map((each) => migratedKeys?.fingerprintOf(each.instance) ?? each.instance);
     const voucher =
       actor === self.actor ? undefined : findVoucher(vouchers, { actor, instance }, { clusterId, trusted });
-    if (voucher === undefined || voucher.index <= Math.max(this.vouchedThrough, newcomer?.index ?? 0))
+    const isVouched = voucher !== undefined && voucher.index > Math.max(this.vouchedThrough, newcomer?.index ?? 0);
+    if (!isVouched && (actor === self.actor || !migratedKeys?.isBootstrapping))
       throw foreign(
         holder === undefined
           ? `actor ${actor} is no member of cluster ${clusterId}, as far as this node's log tells, and nobody that ` +
@@ -204,7 +212,7 @@ export class InboundStreams {
       );
     if (newcomer === undefined && this.newcomers.size >= LIMITS.peerAddresses)
       throw foreign(`more than ${LIMITS.peerAddresses} nodes have joined since this one was away`);
-    this.newcomers.set(actor, { actor, instance, address, index: voucher.index });
+    this.newcomers.set(actor, { actor, instance, address, index: voucher?.index ?? 0 });
   }
 
   /** This node's log tells of all nodes that were taken in up to here. */

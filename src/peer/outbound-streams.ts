@@ -23,6 +23,7 @@ import type { SubmittedBatch } from '../stream/index.js';
 import { conditionsToProto, frameOf, type NodeKey, proto, stampToProto } from '../wire/index.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
+import type { MigratedKeys } from './migrated-keys.js';
 import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.js';
 
 /** A node refuses a frame of more than 65,536 fields, and a message has up to ten of them beside its records. */
@@ -38,6 +39,7 @@ export interface OutboundOptions {
   /** How nodes of this cluster call each other; undefined: unencrypted. */
   readonly security: ChannelSecurity | undefined;
   readonly key: NodeKey;
+  readonly migratedKeys?: MigratedKeys | undefined;
   /** They make this node a member for a peer whose log does not name it yet. */
   readonly vouchers: () => proto.Voucher[];
   /** Bytes that may wait here for the connection to take them. */
@@ -74,7 +76,7 @@ export class OutboundStreams {
     this.options = options;
     this.hello = hello;
     this.client = connectionTo(address, options);
-    const handshake = new CallerHandshake(hello, options.key, 'Deliver');
+    const handshake = new CallerHandshake(hello, options.key, 'Deliver', options.migratedKeys);
     const delivering = this.client.duplex('deliver', handshake);
     this.delivering = delivering;
     // Answers to what is delivered travel on the peer's own connection.
@@ -84,7 +86,8 @@ export class OutboundStreams {
       () => undefined,
       (value) => delivering.send({ group: 0, message: { $case: 'proof', value }, more: [] }),
     );
-    if (hello.link === 'bulk') this.forwarding = this.openForward(new CallerHandshake(hello, options.key, 'Forward'));
+    if (hello.link === 'bulk')
+      this.forwarding = this.openForward(new CallerHandshake(hello, options.key, 'Forward', options.migratedKeys));
   }
 
   /** Goes out with the next frame. False, and nothing sent, where too much waits for the connection. */
@@ -152,7 +155,7 @@ export class OutboundStreams {
       ...options,
       to: this.hello.wanted.actor,
       client: options.isLasting ? connectionTo(this.client.address, this.options, lastingBounds(options)) : this.client,
-      handshake: new CallerHandshake(this.hello, key, 'Relay'),
+      handshake: new CallerHandshake(this.hello, key, 'Relay', this.options.migratedKeys),
       vouchers,
     });
   }

@@ -43,6 +43,8 @@ export interface SharedOptions {
 export interface OwnOptions {
   readonly group: GroupId;
   readonly observer: GroupObserver;
+  /** Payload of the no-op with which this node opens a term as leader. Default: empty. */
+  readonly noOpPayload?: Uint8Array | undefined;
 }
 
 /** What runs on a group. */

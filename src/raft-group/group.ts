@@ -9,7 +9,7 @@ import {
 } from '../base/index.js';
 import type { Command, Proposed, StateMachine } from '../machine/index.js';
 import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
-import type { LogRecord, LogTail, Membership } from '../wire/index.js';
+import type { Checkpoint, LogRecord, LogTail, Membership } from '../wire/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { LogCutter } from './log/log-cutter.js';
@@ -255,6 +255,11 @@ export class Group<C extends Command, M extends StateMachine> {
       if (message.type === 'append') this.members.heardOfCommit(message.commitIndex);
       core.step(from, message, clock.nowMs());
     });
+  }
+
+  /** Starts the log at a checkpoint, if the log is still empty. All members must use the same checkpoint. */
+  seed(checkpoint: Checkpoint): void {
+    this.parts.inbox.post(() => this.snapshots.seed(checkpoint));
   }
 
   onLink(peer: ActorId, state: LinkState): void {

@@ -28,6 +28,11 @@ export class Members {
     return membershipOf(this.parts.core.configuration);
   }
 
+  /** Every configuration that the log still has, oldest first. */
+  get history(): Membership[] {
+    return this.parts.core.configurations.all.map(({ configuration }) => membershipOf(configuration));
+  }
+
   /** The latest that is committed, as far as this node knows. */
   get committed(): Membership {
     const { configurations, commitIndex } = this.parts.core;

@@ -151,7 +151,8 @@ export function seated(
   introduced: readonly Seat[],
 ): Configuration {
   if (before.members === undefined) return configuration;
-  const known = new Map([...before.members, ...introduced].map((seat) => [seat.actor, seat]));
+  // Without further keys, such as an address: the leader must hold exactly what its followers decode.
+  const known = new Map([...before.members, ...introduced].map(({ actor, instance }) => [actor, { actor, instance }]));
   const members = ascending(membersOf(configuration)).map((actor) =>
     present(known.get(actor), `nobody has said which node actor ${actor} is`),
   );

@@ -28,6 +28,7 @@ const answer = (self: Member, members: readonly Member[], clusterId = CLUSTER): 
   protocolVersion: 1,
   highestVersion: 2,
   withoutAddresses: [],
+  migratedKeys: [],
 });
 
 interface Searching {

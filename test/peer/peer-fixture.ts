@@ -102,6 +102,7 @@ const NO_INTRODUCTION = {
   protocolVersion: 1,
   highestVersion: 1,
   withoutAddresses: [],
+  migratedKeys: [],
 };
 
 const keys = new Map<string, NodeKey>();

@@ -14,6 +14,12 @@ export interface ClusterMember extends Member {
   readonly isDrained?: true;
 }
 
+/** Key fingerprints by instance id, for members created by release a8c31cb. Their ids are not fingerprints. */
+export type KeyPins = Readonly<Record<string, string>>;
+
+/** In {@link KeyPins}: the member has not presented a key yet. */
+export const UNPINNED = '';
+
 /** What the cluster's committed records have led to. */
 export interface ClusterState extends Accounts {
   /** 32 hexadecimal digits; empty until the founding record has taken effect. */
@@ -22,6 +28,8 @@ export interface ClusterState extends Accounts {
   readonly activeVersion: number;
   /** Present if the cluster was founded by release a8c31cb and has been migrated. */
   readonly isMigrated?: true;
+  /** Lists every member that such a cluster had when it was migrated. */
+  readonly migratedKeys?: KeyPins;
   /** Ascending by actor. */
   readonly members: readonly ClusterMember[];
   /** For the members that were taken in last, ascending by index. */
@@ -81,6 +89,8 @@ export interface ClusterContents {
   readonly 'member-away': AwayMember & Balancing;
   /** A member is to lead nothing, or may lead again. */
   readonly 'member-drained': DrainedMember;
+  /** Pins the key of a migrated member, unless one is pinned already. */
+  readonly 'member-key': { readonly instance: string; readonly fingerprint: string };
   readonly 'active-version': { readonly version: number };
   /** A stream begins, on a group and on members that the state chooses. */
   readonly stream: NewStream;

@@ -11,21 +11,23 @@ import {
   sameSeat,
 } from '../../base/index.js';
 import { decodeContent, encodeContent } from '../content.js';
-import { FIRST_VERSION, type StreamRecordKind } from '../record-kinds.js';
+import { FIRST_VERSION, type StreamRecordKind, VERSION_4 } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
 import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
 import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';
-import type {
-  AwayMember,
-  Balancing,
-  ClusterContents,
-  ClusterKind,
-  ClusterMember,
-  ClusterState,
-  DrainedMember,
-  Founding,
-  RestoredStream,
-  TakenIn,
+import {
+  type AwayMember,
+  type Balancing,
+  type ClusterContents,
+  type ClusterKind,
+  type ClusterMember,
+  type ClusterState,
+  type DrainedMember,
+  type Founding,
+  type KeyPins,
+  type RestoredStream,
+  type TakenIn,
+  UNPINNED,
 } from './cluster-commands.js';
 import { balanced, placeFor, withLeaders, withoutFormer } from './placement.js';
 
@@ -42,6 +44,12 @@ export class ClusterMachine implements StateMachine {
   static initial(): ClusterMachine {
     const nothing = { members: [], vouchers: [], streams: [], nextGroup: groupId(1), apiKeys: [], users: [] };
     return new ClusterMachine({ clusterId: '', activeVersion: FIRST_VERSION, ...nothing }, logIndex(0));
+  }
+
+  /** The state at index 1 of a cluster migrated from release a8c31cb. */
+  static migrated(founding: Founding, migratedKeys: KeyPins): ClusterMachine {
+    const state = founded(ClusterMachine.initial().state, founding);
+    return new ClusterMachine({ ...state, activeVersion: VERSION_4, isMigrated: true, migratedKeys }, logIndex(1));
   }
 
   /** The inverse of {@link encode}. Throws UPGRADE_NEEDED where a newer version wrote the bytes. */
@@ -94,6 +102,8 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
       return balancedAfter(away, state, contentOf(kind, payload));
     case 'member-drained':
       return withLeaders(drained(state, contentOf(kind, payload)));
+    case 'member-key':
+      return pinned(state, contentOf(kind, payload));
     case 'active-version':
       return activated(state, contentOf(kind, payload).version);
     case 'stream':
@@ -215,6 +225,11 @@ function drained(state: ClusterState, { isDrained, ...seat }: DrainedMember): Cl
 function left(state: ClusterState, seat: Seat): ClusterState {
   const members = state.members.filter((member) => !(sameSeat(member, seat) && member.isLeaving));
   return members.length === state.members.length ? state : withoutFormer({ ...state, members }, seat.actor);
+}
+
+function pinned(state: ClusterState, { instance, fingerprint }: ClusterContents['member-key']): ClusterState {
+  if (state.migratedKeys?.[instance] !== UNPINNED) return state;
+  return { ...state, migratedKeys: { ...state.migratedKeys, [instance]: fingerprint } };
 }
 
 function activated(state: ClusterState, version: number): ClusterState {

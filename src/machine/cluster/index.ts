@@ -26,9 +26,11 @@ export {
   clusterCommand,
   type DrainedMember,
   type Founding,
+  type KeyPins,
   type MemberCommand,
   memberCommand,
   type RestoredStream,
+  UNPINNED,
 } from './cluster-commands.js';
 export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
 export { ClusterMachine } from './cluster-machine.js';

@@ -98,9 +98,9 @@ export function settingsAreEqual(one: StreamSettings, other: StreamSettings): bo
 /** What comes of changes, undefined where there were no settings before. */
 export function changedSettings(before: StreamSettings | undefined, changes: SettingsChanges): StreamSettings {
   const merged = { ...before, ...plainSettings(changes) };
-  return Object.fromEntries(
-    SETTING_NAMES.map((name) => [name, merged[name]]).filter(([, value]) => value !== undefined && value !== NO_BOUND),
-  );
+  // Release a8c31cb stored 0 instead of NO_BOUND.
+  const bounded = SETTING_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
+  return Object.fromEntries(bounded.map((name) => [name, merged[name]]));
 }
 
 export function decodeSettings(payload: Uint8Array): SettingsCommand {

@@ -3,6 +3,7 @@ export * from './commands.js';
 export * from './consumer-groups.js';
 export { OutdatedGuard } from './guards.js';
 export type { BatchBody, KnownBatch } from './known-batches.js';
+export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, marksLegacyRange, rulesAfter } from './legacy/index.js';
 export * from './log-time.js';
 export * from './producers.js';
 export * from './recent-events.js';

@@ -32,6 +32,7 @@ import {
   decodeProgress,
   type GroupProgress,
 } from './consumer-groups.js';
+import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
 import { changedValidation, type Validation } from './validation.js';
@@ -57,6 +58,7 @@ interface State {
 type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'channels'> &
   Partial<Pick<State, 'producersMs' | 'corrections' | 'validation' | 'channels'>> & {
     readonly groups?: ReturnType<ConsumerGroups['encoded']>;
+    readonly producers?: ReturnType<LegacyProducers['encoded']>;
   };
 
 const LINE_END = 0x0a;
@@ -89,7 +91,9 @@ function splitLine(bytes: Uint8Array): readonly [line: Uint8Array, rest: Uint8Ar
  */
 export class StreamMachine implements StateMachine {
   private readonly state: State;
-  private readonly table: ProducerTable;
+  private table: ProducerTable;
+  /** Used instead of the table, which stays empty, while records of release a8c31cb are applied. */
+  private legacy: LegacyProducers | undefined;
   readonly groups: ConsumerGroups;
 
   private constructor(state: State, table: ProducerTable, groups = new ConsumerGroups()) {
@@ -124,11 +128,13 @@ export class StreamMachine implements StateMachine {
     });
     const { index, nextCounter, timeMs, settings, validation, begin } = state;
     const { producersMs = timeMs, corrections = [], channels = [] } = state;
-    return new StreamMachine(
+    const machine = new StreamMachine(
       { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels },
       ProducerTable.decode(producers),
       groups && new ConsumerGroups(all, groups.generation),
     );
+    if (isLegacyState(bytes)) machine.legacy = new LegacyProducers(state.producers);
+    return machine;
   }
 
   encode(): Uint8Array {
@@ -149,7 +155,9 @@ export class StreamMachine implements StateMachine {
       begin: { firstCounter: begin.firstCounter, index: begin.index },
       ...(channels.length === 0 ? {} : { channels }),
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
+      producers: this.legacy?.encoded(),
     });
+    if (this.legacy !== undefined) return line;
     // As they are now: another step may find others.
     const attempts = this.groups.attempts();
     const producers = yield* this.table.encodeInSteps();
@@ -207,6 +215,11 @@ export class StreamMachine implements StateMachine {
     return this.state.channels;
   }
 
+  /** Whether the producer rules of release a8c31cb are in force. */
+  get isLegacy(): boolean {
+    return this.legacy !== undefined;
+  }
+
   get producers(): KnownProducers {
     return this.table;
   }
@@ -225,7 +238,7 @@ export class StreamMachine implements StateMachine {
     state.nextCounter = counter(record.firstCounter + record.eventCount);
     state.timeMs = record.timeMs;
     state.producersMs = producersMs;
-    this.table.expire(producersMs);
+    (this.legacy ?? this.table).expire(producersMs);
   }
 
   /**
@@ -243,9 +256,10 @@ export class StreamMachine implements StateMachine {
     switch (kind) {
       case 'no-op':
       case 'configuration':
+        this.selectRules(record);
         return;
       case 'events':
-        for (const header of stampedBatches(payload)) this.table.appended(header, record, producersMs);
+        for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
         if (!this.groups.isUntouched)
           for (const progress of progressIn(payload)) this.progress(decodeProgress(progress));
         return;
@@ -256,7 +270,7 @@ export class StreamMachine implements StateMachine {
         this.state.channels = changedChannels(this.state.channels, decodeChannelChange(payload), index);
         return;
       case 'producer':
-        this.table.open(decodeOpenProducer(payload), producersMs);
+        (this.legacy ?? this.table).open(decodeOpenProducer(payload), producersMs);
         return;
       case 'settings': {
         const { changes, validation, onlyFirst } = decodeSettings(payload);
@@ -275,6 +289,14 @@ export class StreamMachine implements StateMachine {
         // A kind of a stream without a case would change the state on no node, and nothing would tell of it.
         throw new AssertionFailure(`a ${kind satisfies ClusterRecordKind} record is none of a stream's`);
     }
+  }
+
+  private selectRules(record: CommittedRecord): void {
+    const rules = rulesAfter(record);
+    if (rules === 'legacy') this.legacy ??= new LegacyProducers();
+    if (rules !== 'current' || this.legacy === undefined) return;
+    this.table = this.legacy.converted();
+    this.legacy = undefined;
   }
 
   /** Two leaders may have said it in turn: it never goes back, and never beyond what there is. */

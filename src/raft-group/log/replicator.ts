@@ -13,7 +13,7 @@ import type { Snapshots } from './snapshots.js';
 export class Replicator {
   private readonly parts: Pick<
     GroupParts,
-    'group' | 'core' | 'log' | 'storage' | 'clock' | 'deadlines' | 'transport' | 'observer' | 'inbox'
+    'group' | 'core' | 'log' | 'storage' | 'clock' | 'deadlines' | 'transport' | 'observer' | 'inbox' | 'noOpPayload'
   >;
   private readonly snapshots: Snapshots;
   private readonly reading = new Set<ActorId>();
@@ -31,8 +31,8 @@ export class Replicator {
 
   /** Makes the record of an entry that consensus has appended by itself. */
   sealOwn({ configuration }: OwnEntry): void {
-    const { core, log } = this.parts;
-    const body = configuration === undefined ? Buffer.alloc(0) : encodeMembership(membershipOf(configuration));
+    const { core, log, noOpPayload = Buffer.alloc(0) } = this.parts;
+    const body = configuration === undefined ? noOpPayload : encodeMembership(membershipOf(configuration));
     const kind = configuration === undefined ? 'no-op' : 'configuration';
     log.seal({ kind, term: core.term, eventCount: 0, payloadBytes: body.byteLength }, (payload) => payload.set(body));
   }

@@ -40,18 +40,29 @@ export class Snapshots {
   }
 
   private take(from: ActorId, chunk: SnapshotChunk): void {
-    const { core, log, state } = this.parts;
+    const { core } = this.parts;
     const { receivedBytes, whole } = this.receiver.take(chunk);
     core.snapshotReceived(from, chunk.index, receivedBytes);
     if (whole === undefined) return;
     const checkpoint = decodeCheckpoint(whole);
-    const { before, membership, membershipIndex } = checkpoint;
+    const { before } = checkpoint;
     if (before.index !== chunk.index || before.term !== chunk.indexTerm) {
       throw new FlotillaError(
         'DATA_LOSS',
         `actor ${from} sent a snapshot of ${before.index} as one of ${chunk.index}: its log is damaged`,
       );
     }
+    this.install(checkpoint);
+  }
+
+  /** See `Group.seed`. */
+  seed(checkpoint: Checkpoint): void {
+    if (this.parts.core.lastIndex === 0) this.install(checkpoint);
+  }
+
+  private install(checkpoint: Checkpoint): void {
+    const { core, log, state } = this.parts;
+    const { before, membership, membershipIndex } = checkpoint;
     const machine = state.decode(checkpoint);
     core.installSnapshot(before, { index: membershipIndex, configuration: membership });
     log.replaceWith(before);

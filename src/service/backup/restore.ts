@@ -1,5 +1,6 @@
 import { type Caller, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorize } from '../auth/authorize.js';
@@ -88,6 +89,8 @@ export class RestoreUseCases {
   }
 
   private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
+    if (log.hasLegacyData)
+      await this.options.view().cluster?.requireVersion(VERSION_4, 'restoring data written by release a8c31cb');
     await log.finish();
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
   }

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type Seat } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { STREAM_KIND } from '../../machine/stream/index.js';
+import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../machine/stream/index.js';
 import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
 import {
   decodeCheckpoint,
@@ -36,6 +36,7 @@ export class RestoredLog {
   private readonly options: RestoredLogOptions;
   private readonly pieces: Uint8Array[] = [];
   private pieceBytes = 0;
+  private sawLegacy = false;
   private log: OpenLog | undefined;
 
   constructor(options: RestoredLogOptions) {
@@ -43,6 +44,11 @@ export class RestoredLog {
     if (checkpointBytes < 1 || checkpointBytes > LIMITS.snapshotBytes)
       throw invalidArgument(`start.checkpoint_bytes: ${checkpointBytes} is not from 1 to ${LIMITS.snapshotBytes}`);
     this.options = options;
+  }
+
+  /** Whether the copy holds data of release a8c31cb, which replicas below cluster version 4 would misread. */
+  get hasLegacyData(): boolean {
+    return this.sawLegacy;
   }
 
   async addCheckpoint(piece: Uint8Array): Promise<void> {
@@ -63,7 +69,8 @@ export class RestoredLog {
 
   /** The log is stored whole from now on. */
   async finish(): Promise<void> {
-    const { group } = this.openLog;
+    const { group, machine, tail } = this.openLog;
+    if (machine.isLegacy) await group.persist({ records: [noOpAfter(tail, tail, LEGACY_RULES_END)] });
     // What is left of it from now on is removed with its stream.
     this.log = undefined;
     await group.finish();
@@ -83,6 +90,7 @@ export class RestoredLog {
     const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
     const isWhole = before.index === 0;
     const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
+    this.sawLegacy = machine.isLegacy;
     const membership: Membership = {
       voters: [self.actor],
       outgoing: [],
@@ -102,8 +110,9 @@ export class RestoredLog {
   private append(log: OpenLog, copied: LogRecord): LogRecord {
     if (!follows(log.copied, copied))
       throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
-    const record = sealedBehind(log.tail, copied);
+    const record = sealedBehind(log, copied);
     ofCopy(`record ${record.index}`, () => log.machine.apply(record));
+    this.sawLegacy ||= log.machine.isLegacy;
     log.copied = tailAfter(copied);
     log.tail = tailAfter(record);
     return record;
@@ -114,14 +123,21 @@ export class RestoredLog {
  * The members of the stream that was copied may be nodes of this cluster, which must not vote by that: a configuration
  * becomes a record without an effect, and those behind it are sealed anew.
  */
-function sealedBehind(tail: LogTail, record: LogRecord): LogRecord {
-  const isConfiguration = record.kind === 'configuration';
-  if (!isConfiguration && record.previousChecksum === tail.checksum) return record;
-  const { term, eventCount, timeMs: appendedMs } = record;
-  const kind = isConfiguration ? 'no-op' : record.kind;
-  const payload = isConfiguration ? new Uint8Array(0) : record.payload;
+function sealedBehind({ tail, machine }: OpenLog, record: LogRecord): LogRecord {
+  if (record.kind === 'configuration') {
+    // The no-op must select the same producer rules as the record that it replaces.
+    if (rulesAfter(record) === 'legacy') return noOpAfter(tail, record, LEGACY_RULES_START);
+    return noOpAfter(tail, record, machine.isLegacy ? LEGACY_RULES_END : new Uint8Array(0));
+  }
+  if (record.previousChecksum === tail.checksum) return record;
+  const { kind, term, eventCount, payload, timeMs: appendedMs } = record;
   const unsealed = { kind, term, eventCount, payloadBytes: payload.byteLength, appendedMs };
   return sealRecord(tail, unsealed, (target) => target.set(payload));
+}
+
+function noOpAfter(tail: LogTail, { term, timeMs }: Pick<LogTail, 'term' | 'timeMs'>, payload: Uint8Array): LogRecord {
+  const unsealed = { term, eventCount: 0, payloadBytes: payload.byteLength, appendedMs: timeMs };
+  return sealRecord(tail, { kind: 'no-op', ...unsealed }, (target) => target.set(payload));
 }
 
 /** What can't be read is the copy's fault, and no failure of this node. */

@@ -22,6 +22,8 @@ export interface KnownCluster {
   readonly others: readonly KnownMember[];
   /** By these it is known to members that lag behind. */
   readonly vouchers: readonly Voucher[];
+  /** Key fingerprints of members migrated from release a8c31cb, by instance id. */
+  readonly migratedKeys?: Readonly<Record<string, string>>;
 }
 
 /**
@@ -76,7 +78,13 @@ export class KnownMembers {
         return { actor, instance, address, bootCounter, bootId };
       });
     for (const { instance } of others) this.unknownPeers.delete(instance);
-    await this.change({ clusterId, self, others, vouchers });
+    const kept = this.content?.clusterId === clusterId ? this.content : undefined;
+    await this.change({ ...kept, clusterId, self, others, vouchers });
+  }
+
+  /** Durable when it resolves. */
+  async pin(migratedKeys: Readonly<Record<string, string>>): Promise<void> {
+    if (this.content !== undefined) await this.change({ ...this.content, migratedKeys });
   }
 
   /** The latest start that was seen of this instance. */
@@ -118,6 +126,6 @@ export class KnownMembers {
 export async function readKnownMembers(disk: Disk, nodePath: string): Promise<KnownCluster | undefined> {
   const content = await readCheckedFile<KnownCluster>(disk, pathOf(nodePath));
   if (content === undefined) return undefined;
-  const { clusterId, self, others, vouchers } = content;
-  return { clusterId, self, others, vouchers };
+  const { clusterId, self, others, vouchers, migratedKeys } = content;
+  return { clusterId, self, others, vouchers, ...(migratedKeys && { migratedKeys }) };
 }

@@ -22,6 +22,7 @@ import {
   readIdentity,
   requireNoPlan,
   startedAgain,
+  VERSION_4_IDENTITY,
   writeIdentity,
 } from './node-files.js';
 import { aloneWithDamage, beginAnew } from './predecessor.js';
@@ -34,6 +35,8 @@ export interface NodeDirectoryOptions {
   readonly hasPeers: boolean;
   /** Has space where the disk is full: a peer that has started again is let in only once that is written down. */
   readonly ballasted?: Disk;
+  /** Runs once the directory is locked, before anything is written: the place for format checks and migrations. */
+  readonly prepare?: (path: string) => Promise<void>;
 }
 
 const NODE_PREFIX = 'node-';
@@ -71,9 +74,10 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
   }
   try {
     await requireNoPlan(nodeDisk, path);
+    await options.prepare?.(path);
     const known = await KnownMembers.open(ballasted, path);
     const identity = await establishIdentity(path, actor, known, hasPeers);
-    return new NodeDirectory(path, identity, { lock, known, hasPeers });
+    return new NodeDirectory(path, identity, { lock, known, hasPeers, disk: ballasted });
   } catch (error) {
     await lock.release();
     throw error;
@@ -87,17 +91,20 @@ export class NodeDirectory {
   readonly known: KnownMembers;
   private readonly lock: DirectoryLock;
   private readonly hasPeers: boolean;
+  private readonly disk: Disk;
   private current: NodeIdentity;
+  private raising: Promise<void> | undefined;
 
   /** @internal Use {@link openNodeDirectory}. */
   constructor(
     path: string,
     identity: NodeIdentity,
-    { lock, known, hasPeers }: { lock: DirectoryLock; known: KnownMembers; hasPeers: boolean },
+    { lock, known, hasPeers, disk }: { lock: DirectoryLock; known: KnownMembers; hasPeers: boolean; disk: Disk },
   ) {
     this.path = path;
     this.current = identity;
     this.lock = lock;
+    this.disk = disk;
     this.known = known;
     this.hasPeers = hasPeers;
   }
@@ -146,6 +153,18 @@ export class NodeDirectory {
     await this.change({ ...this.current, stampedBoot: this.current.bootCounter });
   }
 
+  /** Whether the directory may hold data of cluster version 4. */
+  get needsVersion4(): boolean {
+    return this.current.format === VERSION_4_IDENTITY;
+  }
+
+  /** Durably locks out releases that do not know cluster version 4. */
+  async noteVersion4(): Promise<void> {
+    if (this.needsVersion4) return;
+    this.raising ??= this.change({ ...this.current, format: VERSION_4_IDENTITY });
+    await this.raising;
+  }
+
   /** Who the members are, as far as this node knows: see {@link KnownMembers.follow}. */
   async follow(
     clusterId: string,
@@ -162,6 +181,7 @@ export class NodeDirectory {
    * now. Throws where there is nobody else, and then changes nothing.
    */
   async beginAnew(why: FlotillaError): Promise<string | undefined> {
+    await this.raising;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
     const begun = await beginAnew(this.path, former, why.message);
@@ -172,11 +192,12 @@ export class NodeDirectory {
 
   /** Gives the folder free for another process. */
   async close(): Promise<void> {
+    await Promise.allSettled([this.raising]);
     await this.lock.release();
   }
 
   private async change(identity: NodeIdentity): Promise<void> {
-    await writeIdentity(this.path, identity);
+    await writeIdentity(this.path, identity, this.disk);
     this.current = identity;
   }
 }

@@ -22,8 +22,18 @@ export interface Predecessor {
   readonly reason: string;
 }
 
+/**
+ * The identity format of a directory that may hold data of cluster version 4. Every release reads the identity first,
+ * so releases before 0.2.0 refuse such a directory without changing it.
+ */
+export const VERSION_4_IDENTITY = 2;
+
 /** Who a data directory is. */
 export interface NodeIdentity {
+  /** Default: 1. */
+  readonly format?: number;
+  /** Present if release a8c31cb created the directory. Its `instance` is then random instead of a fingerprint. */
+  readonly migration?: 'started' | 'finished';
   readonly actor: ActorId;
   /** Fingerprint of the directory's key, with which it was made; 32 hexadecimal digits. */
   readonly instance: string;
@@ -59,7 +69,7 @@ export function startedAgain(identity: NodeIdentity): NodeIdentity {
 
 /** Undefined where there is none. Throws DATA_LOSS where it is damaged, FOREIGN_NODE where its format is another. */
 export async function readIdentity(nodePath: string, disk: Disk = nodeDisk): Promise<NodeIdentity | undefined> {
-  return readCheckedFile<NodeIdentity>(disk, identityPath(nodePath));
+  return readCheckedFile<NodeIdentity>(disk, identityPath(nodePath), VERSION_4_IDENTITY);
 }
 
 /** Durable when it resolves; a crash leaves the one before or this one. */

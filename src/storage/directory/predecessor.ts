@@ -52,7 +52,8 @@ export async function beginAnew(
   const predecessor = predecessorOf(former, reason);
   if (predecessor === undefined) return undefined;
   const aside = await setGroupsAside(nodePath, groupsPathOf(nodePath));
-  return { identity: { ...newIdentity(former.actor), predecessor }, aside };
+  const { format } = former.found ?? {};
+  return { identity: { ...newIdentity(former.actor), ...(format !== undefined && { format }), predecessor }, aside };
 }
 
 function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: string): Predecessor | undefined {

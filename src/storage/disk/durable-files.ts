@@ -75,12 +75,16 @@ export function decodeChecked<Content>(bytes: Uint8Array): Decoded<Content> | un
 }
 
 /** Throws FOREIGN_NODE where another version wrote it. */
-export function requireKnownFormat(path: string, { format }: { readonly format: number }): void {
-  if (format === STORED_FORMAT) return;
+export function requireKnownFormat(
+  path: string,
+  { format }: { readonly format: number },
+  newest = STORED_FORMAT,
+): void {
+  if (format >= STORED_FORMAT && format <= newest) return;
+  const known = newest === STORED_FORMAT ? `format ${newest}` : `formats ${STORED_FORMAT} to ${newest}`;
   throw new FlotillaError(
     'FOREIGN_NODE',
-    `${path} has format ${format}; this version reads format ${STORED_FORMAT}: use the Flotilla that wrote it, or a ` +
-      'newer one',
+    `${path} has format ${format}; this version reads ${known}: use the Flotilla that wrote it, or a newer one`,
   );
 }
 
@@ -98,21 +102,26 @@ export async function replaceCheckedFile(
  * Undefined where there is no such file. Throws DATA_LOSS where the content is
  * not what was written and FOREIGN_NODE where another version wrote it.
  */
-export async function readCheckedFile<Content>(disk: Disk, path: string): Promise<Content | undefined> {
-  return (await readCheckedFileAndRest<Content>(disk, path))?.content;
+export async function readCheckedFile<Content>(
+  disk: Disk,
+  path: string,
+  newestFormat?: number,
+): Promise<Content | undefined> {
+  return (await readCheckedFileAndRest<Content>(disk, path, newestFormat))?.content;
 }
 
 /** The same, with what follows the checksum's line. */
 export async function readCheckedFileAndRest<Content>(
   disk: Disk,
   path: string,
+  newestFormat?: number,
 ): Promise<{ readonly content: Content; readonly rest: Uint8Array } | undefined> {
   const bytes = await disk.readFile(path);
   if (bytes === undefined) return undefined;
   const found = decodeChecked<Content>(bytes);
   if (found === undefined)
     throw new FlotillaError('DATA_LOSS', `${path} is damaged: its checksum does not fit its content`);
-  requireKnownFormat(path, found.content);
+  requireKnownFormat(path, found.content, newestFormat);
   return { content: found.content, rest: bytes.subarray(found.end) };
 }
 

@@ -1,6 +1,7 @@
 import { assert, FlotillaError } from '../../base/index.js';
 import type { Disk, DiskFile } from './disk.js';
 import { decodeChecked, encodeChecked, requireKnownFormat } from './durable-files.js';
+import { decodeLegacySlot } from './legacy-slot.js';
 
 const SLOT_SPACING_BYTES = 4096;
 const SECTOR_BYTES = 512;
@@ -155,7 +156,8 @@ function encodeSlot<Content>(sequence: number, content: Content): Buffer {
 
 function decodeSlots<Content>(path: string, bytes: Uint8Array): (Slot<Content> | undefined)[] {
   return [0, SLOT_SPACING_BYTES].map((at) => {
-    const slot = decodeChecked<Slot<Content>>(bytes.subarray(at, at + SECTOR_BYTES))?.content;
+    const sector = bytes.subarray(at, at + SECTOR_BYTES);
+    const slot = decodeChecked<Slot<Content>>(sector)?.content ?? decodeLegacySlot<Content>(sector);
     if (slot !== undefined) requireKnownFormat(path, slot);
     return slot;
   });

@@ -11,7 +11,14 @@ export {
 } from './group-files.js';
 export type { GroupStore } from './group-store.js';
 export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-file.js';
-export { JOURNAL_NAMES, type JournaledRecords, journaledAfter, journalPath, readJournal } from './journal-file.js';
+export {
+  JOURNAL_NAMES,
+  type JournaledRecords,
+  journaledAfter,
+  journalMarkerPath,
+  journalPath,
+  readJournal,
+} from './journal-file.js';
 export type { Marker } from './log-recovery.js';
 export { lostReplicas, ReplicaNotes } from './replica-notes.js';
 export { Scrubber } from './scrubber.js';

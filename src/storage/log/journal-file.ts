@@ -36,7 +36,7 @@ const MARKER_NAME = 'journal.marker';
 export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME];
 
 export const journalPath = (groupsPath: string): string => join(groupsPath, RECORDS_NAME);
-const journalMarkerPath = (groupsPath: string): string => join(groupsPath, MARKER_NAME);
+export const journalMarkerPath = (groupsPath: string): string => join(groupsPath, MARKER_NAME);
 
 interface JournalMarker {
   readonly bytes: number;

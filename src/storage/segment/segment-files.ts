@@ -63,7 +63,8 @@ export async function readHeader(
       `${directory} holds segment ${header.sequence} of group ${header.group}: it was copied or renamed`,
     );
   }
-  return header;
+  // Release a8c31cb had only streams and did not name the machine.
+  return header && { ...header, machine: header.machine ?? 'stream' };
 }
 
 export async function writeFooter(disk: Disk, directory: string, summary: ContentsSummary): Promise<void> {

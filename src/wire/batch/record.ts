@@ -293,12 +293,19 @@ export interface Checkpoint extends LogOrigin {
   readonly state: Uint8Array;
 }
 
-const CHECKPOINT_FORMAT = 1;
+/**
+ * All three have the same keys. Release a8c31cb reads only `legacy`, and ad8c9e0 only `plain`. `migrated` precedes
+ * records of a8c31cb in a restore, so that a node of ad8c9e0 refuses them instead of misreading them.
+ */
+export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, migrated: 3 } as const;
 const LINE_END = 0x0a;
 
 /** One line of JSON, then the state. The code that keeps or sends the bytes adds a checksum. */
-export function encodeCheckpoint({ state, incarnation, before, membership, membershipIndex }: Checkpoint): Buffer {
-  const line = JSON.stringify({ format: CHECKPOINT_FORMAT, incarnation, before, membership, membershipIndex });
+export function encodeCheckpoint(
+  { state, incarnation, before, membership, membershipIndex }: Checkpoint,
+  format: number = CHECKPOINT_FORMATS.plain,
+): Buffer {
+  const line = JSON.stringify({ format, incarnation, before, membership, membershipIndex });
   return Buffer.concat([Buffer.from(`${line}\n`), state]);
 }
 
@@ -307,9 +314,10 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const lineEnd = bytes.indexOf(LINE_END);
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();
   const { format, ...origin } = JSON.parse(line) as LogOrigin & { format: unknown };
-  if (format === CHECKPOINT_FORMAT) return { ...origin, state: bytes.subarray(lineEnd + 1) };
+  if (Object.values<unknown>(CHECKPOINT_FORMATS).includes(format))
+    return { ...origin, state: bytes.subarray(lineEnd + 1) };
   throw new FlotillaError(
     'FOREIGN_NODE',
-    `a snapshot has format ${String(format)}; this version reads format ${CHECKPOINT_FORMAT}: use a newer Flotilla`,
+    `a snapshot has format ${String(format)}; this version reads formats 1 to 3: use a newer Flotilla`,
   );
 }

@@ -49,6 +49,12 @@ export interface IntroduceResponse {
   protocolVersion: number;
   withoutAddresses: string[];
   highestVersion: number;
+  migratedKeys: MigratedKey[];
+}
+
+export interface MigratedKey {
+  instanceId: string;
+  fingerprint: string;
 }
 
 export interface JoinRequest {
@@ -517,6 +523,7 @@ function createBaseIntroduceResponse(): IntroduceResponse {
     protocolVersion: 0,
     withoutAddresses: [],
     highestVersion: 0,
+    migratedKeys: [],
   };
 }
 
@@ -548,6 +555,9 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
     }
     if (message.highestVersion !== 0) {
       writer.uint32(72).uint32(message.highestVersion);
+    }
+    for (const v of message.migratedKeys) {
+      MigratedKey.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -635,6 +645,71 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
             }
 
             message.highestVersion = reader.uint32();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.migratedKeys.push(MigratedKey.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMigratedKey(): MigratedKey {
+  return { instanceId: "", fingerprint: "" };
+}
+
+export const MigratedKey: MessageFns<MigratedKey> = {
+  encode(message: MigratedKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.instanceId !== "") {
+      writer.uint32(10).string(message.instanceId);
+    }
+    if (message.fingerprint !== "") {
+      writer.uint32(18).string(message.fingerprint);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MigratedKey {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMigratedKey();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.instanceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.fingerprint = reader.string();
             continue;
           }
         }

@@ -1,0 +1,35 @@
+import { logIndex, type Member, term } from '../base/index.js';
+import { CLUSTER_GROUP_NAME } from '../cluster/index.js';
+import { ClusterMachine, UNPINNED } from '../machine/cluster/index.js';
+import { DEFAULT_GROUP, DEFAULT_STREAM, incarnationOf } from '../stream/index.js';
+import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../wire/index.js';
+import { legacyMembersOf } from './legacy-members.js';
+
+/** The term of the entry that the checkpoint represents. Group 0 of a migrated node starts in it, without a leader. */
+export const BOOTSTRAP_TERM = term(1);
+
+/**
+ * The checkpoint with which group 0 of a migrated cluster starts. It depends only on the arguments, so all members
+ * compute the same bytes. `legacy` and `incarnation` are those of the default stream.
+ */
+export function bootstrapCheckpoint(clusterId: string, legacy: Membership, incarnation: string): Checkpoint {
+  const { voters, learners } = legacy;
+  const members = legacyMembersOf(legacy);
+  // A joint configuration also lists the voters that were being removed.
+  const stays = ({ actor }: Member): boolean => voters.includes(actor) || learners.includes(actor);
+  const seats = members.filter(stays).map(({ actor, instance }) => ({ actor, instance }));
+  const founding = {
+    clusterId,
+    members: members.map((member) => (stays(member) ? member : { ...member, isLeaving: true as const })),
+    streams: [{ name: DEFAULT_STREAM, group: DEFAULT_GROUP, incarnation }],
+  };
+  const keys = Object.fromEntries(members.map(({ instance }) => [instance, UNPINNED]));
+  const machine = ClusterMachine.migrated(founding, keys);
+  return {
+    incarnation: incarnationOf(clusterId, CLUSTER_GROUP_NAME),
+    before: { ...EMPTY_LOG_TAIL, index: machine.appliedIndex, term: BOOTSTRAP_TERM },
+    membership: { voters, outgoing: [], learners, members: seats },
+    membershipIndex: logIndex(1),
+    state: machine.encode(),
+  };
+}

@@ -1,0 +1,93 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError } from '../base/index.js';
+import type { Cluster } from '../cluster/index.js';
+import { type ClusterState, UNPINNED } from '../machine/cluster/index.js';
+import { LEGACY_RULES_END } from '../machine/stream/index.js';
+import { MigratedKeys } from '../peer/index.js';
+import type { Logger } from '../raft-group/index.js';
+import type { NodeDirectory } from '../storage/index.js';
+import type { StreamGroup } from '../stream/index.js';
+import { NodeKey } from '../wire/index.js';
+import { bootstrapCheckpoint } from './bootstrap-checkpoint.js';
+import { legacyMembersOf } from './legacy-members.js';
+
+const RETRY_MS = 50;
+
+export interface ClusterBootstrapOptions {
+  readonly directory: NodeDirectory;
+  readonly clusterId: string;
+  /** The cluster state on disk. */
+  readonly stored: ClusterState;
+  /** Instances that the log of the default stream has removed. */
+  readonly removed: readonly string[];
+  readonly logger: Logger;
+  readonly onFatal: (error: unknown) => void;
+}
+
+/**
+ * The part of the migration from a8c31cb that needs a majority: creating the cluster state in group 0.
+ *
+ * That release kept the members in the log of the default stream, and those logs may differ from node to node. So the
+ * stream first elects a leader as usual. Once that leader has committed an entry, the last legacy configuration is
+ * final, and each member derives the same checkpoint from it. Absent members get it later as an ordinary snapshot.
+ */
+export class ClusterBootstrap {
+  readonly keys: MigratedKeys;
+  /** Members that were removed before the migration. Group 0 has no record of them. */
+  readonly former: readonly string[];
+  /** The payload of the no-op with which this node opens a term of the default stream. */
+  readonly noOpPayload: Uint8Array | undefined;
+  private readonly options: ClusterBootstrapOptions;
+  private isStopped = false;
+
+  constructor(options: ClusterBootstrapOptions) {
+    const { directory, stored, removed, onFatal } = options;
+    const { migration, instance, secret } = directory.identity;
+    const isMigrated = migration !== undefined;
+    this.options = options;
+    this.former = isMigrated ? removed : [];
+    this.noOpPayload = isMigrated ? LEGACY_RULES_END : undefined;
+    this.keys = new MigratedKeys({
+      pins: directory.known.cluster?.migratedKeys ?? {},
+      local: {
+        ...Object.fromEntries(this.former.map((each) => [each, UNPINNED])),
+        ...(isMigrated && { [instance]: NodeKey.fromSecret(secret).instance }),
+      },
+      isBootstrapping: isMigrated && stored.clusterId === '',
+      onChange: (pins) => void directory.known.pin(pins).catch(onFatal),
+    });
+  }
+
+  /** Does nothing unless this node was migrated and group 0 is still empty. */
+  start(cluster: Cluster, stream: StreamGroup): void {
+    if (this.keys.isBootstrapping) this.seed(cluster, stream).catch(this.options.onFatal);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  private async seed(cluster: Cluster, stream: StreamGroup): Promise<void> {
+    const { clusterId, logger } = this.options;
+    logger.info({}, 'migration: waiting for a majority of the members to start with this version');
+    while (!(await isConfirmed(stream))) {
+      if (this.isStopped) return;
+      await sleep(RETRY_MS, undefined, { ref: false });
+    }
+    const legacy = stream.members.history.findLast((membership) => legacyMembersOf(membership).length > 0);
+    // A snapshot may have replaced all legacy configurations. The leader of group 0 then sends its own snapshot.
+    if (legacy !== undefined) cluster.group.seed(bootstrapCheckpoint(clusterId, legacy, stream.incarnation));
+    logger.info({}, 'migration: a majority has confirmed the membership');
+  }
+}
+
+/** Whether this node has applied an entry of the current leader's term, and with it all legacy records. */
+async function isConfirmed(stream: StreamGroup): Promise<boolean> {
+  try {
+    await stream.confirmReadIndex();
+    return true;
+  } catch (error) {
+    if (error instanceof FlotillaError) return false;
+    throw error;
+  }
+}

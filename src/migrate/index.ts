@@ -1,0 +1,6 @@
+export { bootstrapCheckpoint } from './bootstrap-checkpoint.js';
+export { ClusterBootstrap } from './cluster-bootstrap.js';
+export { requireKnownFormats } from './known-formats.js';
+export { legacyMembersOf } from './legacy-members.js';
+export { migrateDirectory, needsMigration } from './migrate-directory.js';
+export { requireLegacyPeersStopped } from './running-peers.js';

@@ -1,0 +1,61 @@
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { FlotillaError, LIMITS } from '../base/index.js';
+import { Semaphore } from '../raft-group/index.js';
+import { groupIdsAmong, groupsPathOf, readIdentity, readKnownMembers, readPlan } from '../storage/directory/index.js';
+import { readCheckedFile, readCheckedFileAndRest, readSlots, requireKnownFormat } from '../storage/disk/index.js';
+import { nodeDisk } from '../storage/index.js';
+import { hardStatePath, journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.js';
+import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.js';
+
+/**
+ * Rejects, naming the file and its format, if a metadata file of a node was written by a newer release. It only reads,
+ * and runs before anything else can write to the directory or quarantine it. Corruption is left to the caller.
+ */
+export async function requireKnownFormats(nodePath: string): Promise<void> {
+  const groupsPath = groupsPathOf(nodePath);
+  const names = await namesIn(groupsPath);
+  await check([
+    readIdentity(nodePath),
+    readKnownMembers(nodeDisk, nodePath),
+    readPlan(nodeDisk, nodePath),
+    readSlots(nodeDisk, journalMarkerPath(groupsPath)),
+    new Tombstones(nodeDisk, groupsPath).load(names),
+  ]);
+  const reading = new Semaphore(LIMITS.groupsOpenedAtOnce);
+  await check(groupIdsAmong(names).map((group) => reading.run(() => checkGroup(join(groupsPath, String(group))))));
+}
+
+async function checkGroup(path: string): Promise<void> {
+  await check([readSlots(nodeDisk, hardStatePath(path)), readSlots(nodeDisk, markerPath(path))]);
+  // An interrupted snapshot or repair leaves further folders of segments.
+  for (const folder of (await namesIn(path)).filter((name) => name.startsWith('segments'))) {
+    for (const name of await namesIn(join(path, folder))) {
+      const segment = join(path, folder, name);
+      await check([
+        readCheckedFile(nodeDisk, headerPath(segment)),
+        readCheckedFile(nodeDisk, footerPath(segment)),
+        checkCheckpoint(checkpointPath(segment)),
+      ]);
+    }
+  }
+}
+
+/** The state in a checkpoint has a format number of its own. */
+async function checkCheckpoint(path: string): Promise<void> {
+  const found = await readCheckedFileAndRest<{ stateChecksum: number }>(nodeDisk, path);
+  if (found === undefined || crc32(found.rest) !== found.content.stateChecksum) return;
+  const format = /^\{"format":(\d+)/.exec(Buffer.from(found.rest.subarray(0, 32)).toString())?.[1];
+  if (format !== undefined) requireKnownFormat(`the state in ${path}`, { format: Number(format) });
+}
+
+async function check(reads: readonly Promise<unknown>[]): Promise<void> {
+  for (const read of await Promise.allSettled(reads)) {
+    const error: unknown = read.status === 'rejected' ? read.reason : undefined;
+    if (error instanceof FlotillaError && error.code === 'FOREIGN_NODE') throw error;
+  }
+}
+
+function namesIn(path: string): Promise<string[]> {
+  return nodeDisk.list(path).catch(() => []);
+}

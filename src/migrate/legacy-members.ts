@@ -1,0 +1,11 @@
+import type { Member, Seat } from '../base/index.js';
+import type { Membership } from '../wire/index.js';
+
+/** The members in a configuration of release a8c31cb, which stored addresses there. Empty for a later configuration. */
+export function legacyMembersOf({ members }: Membership): Member[] {
+  return members.filter(hasAddress).map(({ actor, instance, address }) => ({ actor, instance, address }));
+}
+
+function hasAddress(seat: Seat): seat is Member {
+  return 'address' in seat;
+}

@@ -1,0 +1,155 @@
+import { join } from 'node:path';
+import { type ActorId, FlotillaError, messageOf } from '../base/index.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.js';
+import { CLUSTER_KIND } from '../machine/cluster/index.js';
+import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.js';
+import {
+  groupsPathOf,
+  KnownMembers,
+  type NodeIdentity,
+  newIdentity,
+  type Predecessor,
+  readIdentity,
+  VERSION_4_IDENTITY,
+  writeIdentity,
+} from '../storage/directory/index.js';
+import { unlessDamaged } from '../storage/disk/index.js';
+import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.js';
+import { withMirror } from '../storage/level/index.js';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
+import { NodeKey } from '../wire/index.js';
+import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.js';
+import { legacyMembersOf } from './legacy-members.js';
+import type { LegacyCluster } from './running-peers.js';
+
+/*
+ * Migrates the directory of a node of release a8c31cb. No record, segment header or checkpoint is rewritten.
+ *
+ * 1. Rehearse on a mirror of the groups and reopen the result. The original is only read.
+ * 2. Replace the identity. This is the commit point: both earlier releases refuse its format.
+ * 3. Add an empty group 0 and update `known-members`. After a crash, this step is repeated.
+ * 4. Mark the migration as finished in the identity.
+ *
+ * ClusterBootstrap fills group 0 once a majority is running.
+ */
+
+export interface MigrationOptions {
+  /** The node's directory. The caller holds its lock. */
+  readonly path: string;
+  readonly actor: ActorId;
+  readonly disk?: Disk;
+  readonly logger?: Logger;
+  /** Runs last before the commit point, and may reject to leave the directory unchanged. */
+  readonly beforeCommit?: (cluster: LegacyCluster, log: RecoveredGroup) => Promise<void>;
+}
+
+interface MemberFolder {
+  readonly path: string;
+  readonly disk: Disk;
+  readonly identity: NodeIdentity & { readonly clusterId: string };
+}
+
+/** Whether the identity was written by a8c31cb, which had no keys, or by a migration that was interrupted. */
+export function needsMigration({ secret, migration }: Partial<NodeIdentity>): boolean {
+  return secret === undefined || migration === 'started';
+}
+
+/** Does nothing if the directory needs no migration, or has no readable identity of this actor. */
+export async function migrateDirectory(options: MigrationOptions): Promise<void> {
+  const { path, actor, disk = nodeDisk, logger, beforeCommit } = options;
+  const found = await unlessDamaged(readIdentity(path, disk));
+  if (found?.actor !== actor || !needsMigration(found)) return;
+  const { clusterId } = found;
+  if (clusterId === undefined) {
+    await disk.remove(reservePath(path));
+    await writeIdentity(path, unjoinedIdentity(found), disk);
+    return;
+  }
+  let identity: MemberFolder['identity'] = { ...found, clusterId };
+  const known = await KnownMembers.open(disk, path);
+  if (found.migration === undefined) {
+    logger?.info({ path }, 'migration: found data of release a8c31cb; verifying it');
+    const log = await rehearse({ path, disk, identity });
+    await beforeCommit?.(clusterOf(identity, known, log), log);
+    identity = { ...identity, format: VERSION_4_IDENTITY, secret: NodeKey.generate().secret, migration: 'started' };
+    await writeIdentity(path, identity, disk);
+  }
+  logger?.info({ path }, 'migration: upgrading the directory; earlier releases can no longer open it');
+  await disk.remove(reservePath(path));
+  const log = await addClusterGroup({ path, disk, identity });
+  const { self, others } = clusterOf(identity, known, log);
+  await known.follow(clusterId, { ...self, secret: identity.secret }, { members: others, vouchers: [] });
+  await writeIdentity(path, { ...identity, migration: 'finished' }, disk);
+  logger?.info({ path, lastIndex: log.tail.index }, 'migration: the directory is upgraded');
+}
+
+/** The predecessor of the ballast file. */
+const reservePath = (path: string): string => join(path, 'reserve');
+
+/** A node outside any cluster holds no events and no votes, so it can take a regular identity. */
+function unjoinedIdentity({ actor, successorOf }: NodeIdentity & { successorOf?: Predecessor }): NodeIdentity {
+  const identity = { ...newIdentity(actor), format: VERSION_4_IDENTITY };
+  if (successorOf === undefined) return identity;
+  // The node was resyncing. No key is pinned for its former instance, so the members accept a new one.
+  return { ...identity, predecessor: { ...successorOf, secret: NodeKey.generate().secret } };
+}
+
+async function rehearse(folder: MemberFolder): Promise<RecoveredGroup> {
+  const mirror = { ...folder, path: join(folder.path, 'migration.tmp') };
+  try {
+    await folder.disk.remove(mirror.path);
+    return await withMirror(groupsPathOf(folder.path), groupsPathOf(mirror.path), async () => {
+      await addClusterGroup(mirror);
+      return await withStorage(mirror, async (storage) => storage.group(DEFAULT_GROUP).recovered);
+    });
+  } catch (cause) {
+    throw new FlotillaError(
+      cause instanceof FlotillaError ? cause.code : 'INTERNAL',
+      `cannot migrate ${folder.path} from release a8c31cb: ${messageOf(cause)}. No data was changed; see ` +
+        'docs/operations/upgrading.md',
+      { cause },
+    );
+  } finally {
+    await folder.disk.remove(mirror.path);
+  }
+}
+
+/** Resolves with the log of the default stream. */
+function addClusterGroup(folder: MemberFolder): Promise<RecoveredGroup> {
+  return withStorage(folder, async (storage) => {
+    const { recovered } = storage.group(DEFAULT_GROUP);
+    const group = CLUSTER_GROUP;
+    if (!storage.groups().includes(group)) {
+      const incarnation = incarnationOf(folder.identity.clusterId, CLUSTER_GROUP_NAME);
+      const membership = { voters: [], outgoing: [], learners: [], members: [] };
+      await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership });
+    }
+    await storage.persist([{ group, records: [], hardState: { term: BOOTSTRAP_TERM, vote: undefined } }]);
+    return recovered;
+  });
+}
+
+async function withStorage<Result>(
+  { path, disk, identity }: MemberFolder,
+  action: (storage: LevelStorage) => Promise<Result>,
+): Promise<Result> {
+  const directory = { path, groupsPath: groupsPathOf(path), identity };
+  const storage = await openStorage({ directory, disk, clock: systemClock, machines: MACHINES, indexing: false });
+  try {
+    return await action(storage);
+  } finally {
+    await storage.close();
+  }
+}
+
+/** Every node that may still be a member. An uncommitted configuration may be replaced, so earlier ones count too. */
+function clusterOf(identity: MemberFolder['identity'], known: KnownMembers, log: RecoveredGroup): LegacyCluster {
+  const { clusterId, actor, instance } = identity;
+  const committed = log.memberships.findLastIndex(({ index }) => index <= log.commitIndex);
+  const logged = log.memberships.slice(committed).flatMap(({ membership }) => legacyMembersOf(membership));
+  const noted = known.cluster?.clusterId === clusterId ? [known.cluster.self, ...known.cluster.others] : [];
+  const members = new Map([...noted, ...logged].map((member) => [member.actor, member]));
+  const self = { actor, instance, address: members.get(actor)?.address ?? '' };
+  members.delete(actor);
+  return { clusterId, self, others: [...members.values()] };
+}

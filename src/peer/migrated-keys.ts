@@ -1,0 +1,64 @@
+import { LIMITS } from '../base/index.js';
+import { type KeyPins, UNPINNED } from '../machine/cluster/index.js';
+import { instanceOf } from '../wire/index.js';
+
+export interface MigratedKeysOptions {
+  readonly pins: KeyPins;
+  /** Kept although the cluster state does not list them: this node's own key, and members removed by a8c31cb. */
+  readonly local?: KeyPins;
+  /** See {@link MigratedKeys.isBootstrapping}. */
+  readonly isBootstrapping?: boolean;
+  readonly onChange?: (pins: KeyPins) => void;
+}
+
+/**
+ * The keys of members that were created by release a8c31cb. Their instance ids are random instead of key fingerprints,
+ * so the first key that such a member presents is pinned (trust on first use). The leader of group 0 replicates its
+ * pins, and those take precedence.
+ */
+export class MigratedKeys {
+  private readonly options: MigratedKeysOptions;
+  private known: Map<string, string>;
+  private bootstrapping: boolean;
+
+  constructor(options: MigratedKeysOptions) {
+    this.options = options;
+    this.known = new Map(Object.entries({ ...options.pins, ...options.local }));
+    this.bootstrapping = options.isBootstrapping === true;
+  }
+
+  /**
+   * This node was migrated and has no cluster state yet. It may have missed members, for which a8c31cb issued no
+   * vouchers. Like that release, it admits any caller that knows the cluster id.
+   */
+  get isBootstrapping(): boolean {
+    return this.bootstrapping;
+  }
+
+  get pins(): KeyPins {
+    return Object.fromEntries(this.known);
+  }
+
+  /** The fingerprint of the key with which a member signs. */
+  fingerprintOf(instance: string): string {
+    return this.known.get(instance) || instance;
+  }
+
+  /** Whether a key belongs to a migrated member. Verify the signature first, because this may pin the key. */
+  accept(instance: string, publicKey: Uint8Array): boolean {
+    const [pinned, fingerprint] = [this.known.get(instance), instanceOf(publicKey)];
+    const isNewMember = pinned === undefined && this.bootstrapping && this.known.size < LIMITS.peerAddresses;
+    if (pinned !== UNPINNED && !isNewMember) return pinned === fingerprint;
+    this.known.set(instance, fingerprint);
+    this.options.onChange?.(this.pins);
+    return true;
+  }
+
+  /** Adopts the pins in the cluster state, which lists every migrated member. */
+  follow(replicated: KeyPins): void {
+    const listed = Object.entries({ ...this.options.local, ...replicated });
+    this.known = new Map(listed.map(([instance, pin]) => [instance, pin || this.known.get(instance) || UNPINNED]));
+    this.bootstrapping = false;
+    this.options.onChange?.(this.pins);
+  }
+}

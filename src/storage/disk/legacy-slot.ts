@@ -1,0 +1,44 @@
+import { crc32 } from 'node:zlib';
+import { readUint64, viewOf } from '../../base/index.js';
+
+const HEADER_BYTES = 16;
+const HARD_STATE_BYTES = 16;
+const MARKER_BYTES = 48;
+
+interface LegacySlot<Content> {
+  readonly format: number;
+  readonly sequence: number;
+  readonly content: Content;
+}
+
+/**
+ * Reads a binary slot of release a8c31cb, or returns undefined if the bytes are not one. Such a file needs no
+ * conversion: ordinary writes replace its slots one at a time. See docs/internals/formats.md for the layout.
+ */
+export function decodeLegacySlot<Content>(bytes: Uint8Array): LegacySlot<Content> | undefined {
+  if (bytes.byteLength < HEADER_BYTES) return undefined;
+  const view = viewOf(bytes);
+  const length = view.getUint16(2, true);
+  const end = HEADER_BYTES + length;
+  if ((length !== HARD_STATE_BYTES && length !== MARKER_BYTES) || end + 4 > bytes.byteLength) return undefined;
+  if (view.getUint32(end, true) !== crc32(bytes.subarray(0, end))) return undefined;
+  const payload = viewOf(bytes.subarray(HEADER_BYTES, end));
+  const content = length === HARD_STATE_BYTES ? hardStateIn(payload) : markerIn(payload);
+  return { format: view.getUint16(0, true), sequence: readUint64(view, 8), content: content as Content };
+}
+
+function hardStateIn(payload: DataView): object {
+  const vote = payload.getUint16(8, true);
+  return { term: readUint64(payload, 0), ...(vote === 0 ? {} : { vote }), boot: payload.getUint32(10, true) };
+}
+
+function markerIn(payload: DataView): object {
+  return {
+    index: readUint64(payload, 0),
+    term: readUint64(payload, 8),
+    checksum: payload.getUint32(40, true),
+    commitIndex: readUint64(payload, 16),
+    beginIndex: readUint64(payload, 24),
+    lastSequence: readUint64(payload, 32),
+  };
+}
