@@ -1,7 +1,8 @@
 import { logIndex, type Member, term } from '../base/index.js';
 import { CLUSTER_GROUP_NAME } from '../cluster/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
 import { ClusterMachine, UNPINNED } from '../machine/cluster/index.js';
-import { DEFAULT_GROUP, DEFAULT_STREAM, incarnationOf } from '../stream/index.js';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../wire/index.js';
 import { legacyMembersOf } from './legacy-members.js';
 

@@ -10,6 +10,7 @@ import {
   messageOf,
   type Term,
 } from '../base/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
 import { type ClusterState, streamOf } from '../machine/cluster/index.js';
 import type { HardState } from '../raft/index.js';
 import {
@@ -22,7 +23,7 @@ import {
 import { unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
-import { DEFAULT_GROUP, DEFAULT_STREAM } from '../stream/index.js';
+import { DEFAULT_GROUP } from '../stream/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
 import { type InspectedMembership, withClusterFields } from './compat/deprecated-fields.js';
 import { heldClusterState } from './dump.js';

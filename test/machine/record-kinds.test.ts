@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FIRST_VERSION, RECORD_KINDS, recordKindOf, refusalOfKind } from '../../src/machine/index.js';
+import { FIRST_VERSION, RECORD_KINDS, recordKindOf, refusalOfKind, VERSION_4 } from '../../src/machine/index.js';
 
 test('a kind of record is refused until the version that it belongs to is active', () => {
   const refusal = refusalOfKind('log-begin', 1, { since: 2 });
@@ -10,8 +10,8 @@ test('a kind of record is refused until the version that it belongs to is active
   assert.equal(refusalOfKind('log-begin', 3, { since: 2 }), undefined);
 });
 
-test('every kind of record of today belongs to the version that a cluster begins with', () => {
-  assert.deepEqual([...new Set(Object.values(RECORD_KINDS).map(({ since }) => since))], [FIRST_VERSION]);
+test('every record kind belongs to the version of a release', () => {
+  assert.deepEqual([...new Set(Object.values(RECORD_KINDS).map(({ since }) => since))], [FIRST_VERSION, VERSION_4]);
 });
 
 test('no two kinds of records have one code', () => {

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { type ClientOptions, FlotillaClient } from '../../src/client/index.js';
+import { ClusterNode } from '../support/processes/cluster-node.js';
+import { ROOT } from '../support/processes/command-process.js';
+import { until } from '../support/until.js';
+
+export const FIXTURES = join(ROOT, 'test', 'fixtures');
+
+/** A temporary folder with an unpacked fixture, and the nodes and clients that use it. */
+export class Unpacked {
+  readonly folder = mkdtempSync(join(tmpdir(), 'flotilla-fixture-'));
+  readonly dataDir = join(this.folder, 'data');
+  readonly nodes: ClusterNode[] = [];
+  private readonly clients: FlotillaClient[] = [];
+
+  /** `name` is a release and an archive, such as `a8c31cb/killed`. */
+  constructor(context: TestContext, name: string) {
+    execFileSync('tar', ['-xzf', join(FIXTURES, `${name}.tar.gz`), '--no-same-owner', '-C', this.folder]);
+    context.after(async () => {
+      await Promise.all(this.clients.map((client) => client.close()));
+      await Promise.all(this.nodes.map((node) => node.kill()));
+      rmSync(this.folder, { recursive: true, force: true });
+    });
+  }
+
+  /** Adds the node with the next actor id, without starting it. */
+  addNode(port: number, further: readonly string[] = []): ClusterNode {
+    const actor = this.nodes.length + 1;
+    const logPath = join(this.folder, `node-${actor}.log`);
+    // The default HTTP ports of the fixtures lie in the range that other tests use.
+    const args = ['--http-port', '0', ...further];
+    const node = new ClusterNode({ actor, port, dataDir: this.dataDir, peers: [], args, logPath });
+    this.nodes.push(node);
+    return node;
+  }
+
+  async start(): Promise<void> {
+    const starts = this.nodes.map(async (node) => {
+      rmSync(node.logPath, { force: true });
+      node.start();
+      const isReady = (): boolean => {
+        assert.ok(node.running, node.lastLogLines());
+        return readFileSync(node.logPath, 'utf8').includes('"ready"');
+      };
+      await until(`node ${node.actor} is ready`, isReady, { state: () => node.lastLogLines() });
+    });
+    await Promise.all(starts);
+  }
+
+  client(options: ClientOptions = {}): FlotillaClient {
+    const client = new FlotillaClient({ hosts: this.nodes.map(({ address }) => address), ...options });
+    this.clients.push(client);
+    return client;
+  }
+}
+
+/** The SHA-256 of every file in a folder. The lock is left out, because taking it writes. */
+export function filesIn(folder: string): Record<string, string> {
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  const files = names.filter((name) => !/(^|\/)lock\//.test(name) && statSync(join(folder, name)).isFile());
+  const digest = (name: string): string =>
+    createHash('sha256')
+      .update(readFileSync(join(folder, name)))
+      .digest('hex');
+  return Object.fromEntries(files.map((name) => [name, digest(name)]));
+}
+
+export async function toArray<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const all: Item[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
