@@ -1,36 +1,33 @@
 /**
- * Runs the tests: `node test/run.mjs [all | fast | long | unit | PATH …]`, where a
- * path is a test file or a folder of them; `--list` before it names them instead.
- * `fast` and `long` are `npm test` and `npm run test:long`: each file is in one of
- * them (sets.mjs).
+ * Runs the tests: `node test/run.mjs [--list] [all | fast | long | unit | soak | PATH …]`. A path is a test file or a
+ * folder; sets.mjs defines the sets. `--list` prints the files instead of running them.
  *
- * Files run side by side, except for the long simulation, which takes all
- * processors, and those of test/cluster: they start real nodes and measure real
- * time, so each has the machine to itself, at the end; but those that mostly
- * wait go three at a time. A file has a process of its own; in a set the quick
- * ones of a folder share one, and so do its slow ones, and those of test/cluster
- * that go alone, because loading what they test takes longer than most of them.
- * Ends with 1 where a test failed, where a file holds none, and where there is
- * nothing to run: a test that silently does not run is worse than none.
+ * Files run in one pool of processes, longest first, followed by the few that need the machine to themselves. In a
+ * set, the short files of a folder share a process, because loading the code takes longer than most of them run.
+ * Exits with 1 if a test fails, if a file contains no test, or if there is nothing to run.
  */
 
 import { setMaxListeners } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
-import { BUSY, LONG, PATIENT, SLOW } from './sets.mjs';
+import { compile, compiledPath, sourcePath } from './compile.mjs';
+import { ALONE, FIRST, LONG, SLOW } from './sets.mjs';
 
 const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
-/** A file of the long tests takes half of it. */
 const FILE_TIMEOUT_MS = 20 * 60_000;
+/** Two per core, because tests spend about half of their time waiting for timers and disks. */
+const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(2 * availableParallelism(), 8));
+const SLOWEST_SHOWN = 10;
 const SETS = {
   all: () => true,
   fast: (file) => !LONG.includes(file),
   long: (file) => LONG.includes(file),
   unit: isQuick,
+  soak: (file) => /^import .*\/scale\.js';$/m.test(readFileSync(file, 'utf8')),
 };
 const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 };
 
@@ -41,11 +38,12 @@ for (const name of Object.keys(process.env)) {
   if (name.startsWith('FLOTILLA_') || name === 'NODE_TEST_CONTEXT') Reflect.deleteProperty(process.env, name);
 }
 process.env['XDG_CONFIG_HOME'] = join(ROOT, 'no-configuration');
+process.env['COMPILED_TESTS'] = compiledPath('');
 const { run } = await import('node:test');
 const { spec: Spec } = await import('node:test/reporters');
 
 // Node 20 hands its own execArgv on to the files; later ones take the option of the same name.
-const execArgv = ['--import', import.meta.resolve('tsx')];
+const execArgv = ['--enable-source-maps'];
 process.execArgv.push(...execArgv);
 
 const stop = new AbortController();
@@ -60,6 +58,8 @@ async function main([first, ...rest]) {
   const files = chosen(args);
   if (isList) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
+  if (args[0] === 'soak') process.env['SOAK'] = '1';
+  await compile();
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-tests-'));
   try {
     await runAll(files, isSelection(args), folder);
@@ -68,34 +68,31 @@ async function main([first, ...rest]) {
   }
 }
 
-/** Where they are `gathered`, the files of a folder share processes; `folder` takes the files that gather them. */
+/** If `gathered`, short files share processes; the entry points of those are written to `folder`. */
 async function runAll(files, gathered, folder) {
-  const patient = PATIENT.filter((file) => files.includes(file));
-  const alone = files.filter((file) => file.startsWith('test/cluster/') && !PATIENT.includes(file));
-  const busy = files.filter((file) => file === BUSY);
-  const others = files.filter((file) => !file.startsWith('test/cluster/') && file !== BUSY);
-  const slow = others.filter((file) => !isQuick(file));
-  const together = gathered
-    ? [...gather(folder, 'slow', slow), ...gather(folder, 'quick', others.filter(isQuick))]
-    : others;
-  const outcome = { passed: 0, failures: [], empty: [], withTests: new Set() };
-  const reporter = new Spec();
-  const shown = Readable.from(
-    events(
-      [
-        // One more than there are processors: some always wait for a disk.
-        { files: together, concurrency: Math.min(availableParallelism() + 1, 4) },
-        { files: busy, concurrency: 1 },
-        { files: patient, concurrency: 3 },
-        { files: gathered ? gather(folder, 'alone', alone) : alone, concurrency: 1 },
-      ],
-      outcome,
+  const first = FIRST.filter((file) => files.includes(file));
+  const alone = ALONE.filter((file) => files.includes(file));
+  const rest = files.filter((file) => !first.includes(file) && !alone.includes(file));
+  const shared = gathered ? rest.filter((file) => !file.startsWith('test/cluster/') && !LONG.includes(file)) : [];
+  const pool = [
+    ...[...first, ...rest.filter((file) => !shared.includes(file))].map(compiledPath),
+    ...gather(
+      folder,
+      'slow',
+      shared.filter((file) => !isQuick(file)),
     ),
-  ).compose(reporter);
+    ...gather(folder, 'quick', shared.filter(isQuick)),
+  ];
+  const phases = [
+    { files: pool, concurrency: JOBS },
+    { files: alone.map(compiledPath), concurrency: 1 },
+  ];
+  const outcome = { passed: 0, failures: [], empty: [], durationsMs: new Map() };
+  const shown = Readable.from(events(phases, outcome)).compose(new Spec());
   for await (const chunk of shown) process.stdout.write(chunk);
   // Some of those who run tests keep only the end of the output, which may be the long report of one failure.
   for (const failure of outcome.failures) fail(failure);
-  const silent = (gathered ? [...others, ...alone] : []).filter((file) => !outcome.withTests.has(join(ROOT, file)));
+  const silent = shared.filter((file) => !outcome.durationsMs.has(file));
   const empty = [...outcome.empty, ...silent];
   if (empty.length > 0 && !stop.signal.aborted) return fail(`no test ran in ${empty.join(', ')}`);
   if (stop.signal.aborted) process.exitCode ||= 1;
@@ -108,7 +105,7 @@ async function* events(phases, outcome) {
   for (const { files, concurrency } of phases) {
     if (files.length === 0 || stop.signal.aborted) continue;
     const options = {
-      files: files.map((file) => resolve(ROOT, file)),
+      files,
       concurrency,
       timeout: FILE_TIMEOUT_MS,
       signal: stop.signal,
@@ -123,20 +120,29 @@ async function* events(phases, outcome) {
       else summary.set(figure.name, (summary.get(figure.name) ?? 0) + figure.value);
     }
   }
-  for (const [name, value] of summary) {
-    yield { type: 'test:diagnostic', data: { nesting: 0, message: `${name} ${value}`, level: 'info' } };
+  for (const message of [...slowest(outcome), ...[...summary].map((figure) => figure.join(' '))]) {
+    yield { type: 'test:diagnostic', data: { nesting: 0, message, level: 'info' } };
   }
+}
+
+function slowest({ durationsMs }) {
+  if (durationsMs.size < 2) return [];
+  const files = [...durationsMs].sort(([, a], [, b]) => b - a).slice(0, SLOWEST_SHOWN);
+  return ['slowest files:', ...files.map(([file, ms]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`)];
 }
 
 function count(event, outcome) {
   if (event.type !== 'test:pass' && event.type !== 'test:fail') return;
   // A file that holds no test is reported as one that passed, under its own name.
-  const { name, nesting, file } = event.data;
+  const { name, nesting, file, details } = event.data;
   const isFile = nesting === 0 && existsSync(resolve(name)) && /\.test\.m?[jt]s$/.test(name);
-  if (!isFile) outcome.withTests.add(file);
+  if (!isFile && file !== undefined) {
+    const source = sourcePath(file.startsWith('file:') ? fileURLToPath(file) : file);
+    outcome.durationsMs.set(source, (outcome.durationsMs.get(source) ?? 0) + (nesting === 0 ? details.duration_ms : 0));
+  }
   if (event.type === 'test:fail') outcome.failures.push(failureIn(event.data));
   else if (!isFile) outcome.passed++;
-  else if (name.endsWith('.ts')) outcome.empty.push(relative(ROOT, name));
+  else if (name.endsWith('.js')) outcome.empty.push(sourcePath(resolve(name)));
 }
 
 /** One line: the test, and the first and the last line of what went wrong. */
@@ -160,7 +166,7 @@ function chosen(args) {
   const unknown = paths.find((path) => !all.some((file) => file === path || file.startsWith(`${path}/`)));
   if (unknown === undefined)
     return all.filter((file) => paths.some((path) => file === path || file.startsWith(`${path}/`)));
-  fail(`${unknown} is no test file and holds none: give 'fast', 'long', 'unit', 'all', or paths of test/**/*.test.ts`);
+  fail(`${unknown} matches no test file; pass a set (${Object.keys(SETS).join(', ')}) or paths below test/`);
   return [];
 }
 
@@ -169,7 +175,7 @@ function isSelection(args) {
 }
 
 function isQuick(file) {
-  return !SLOW.some((slow) => file.startsWith(slow));
+  return !LONG.includes(file) && !SLOW.some((slow) => file.startsWith(slow));
 }
 
 /**
@@ -185,7 +191,7 @@ function gather(folder, speed, files) {
   const byLength = [...byFolder].sort(([, a], [, b]) => b.length - a.length);
   return byLength.map(([name, members]) => {
     const path = join(folder, `${speed}-${name}.test.mjs`);
-    writeFileSync(path, members.map((file) => `import '${pathToFileURL(join(ROOT, file)).href}';\n`).join(''));
+    writeFileSync(path, members.map((file) => `import '${pathToFileURL(compiledPath(file)).href}';\n`).join(''));
     return path;
   });
 }

@@ -1,4 +1,4 @@
 export const LONG: readonly string[];
 export const SLOW: readonly string[];
-export const PATIENT: readonly string[];
-export const BUSY: string;
+export const FIRST: readonly string[];
+export const ALONE: readonly string[];

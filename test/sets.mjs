@@ -1,9 +1,6 @@
-/** Which test files run when, as paths from the root. A name that ends in a slash is a folder. */
+/** The test sets, as paths from the root. A path that ends in a slash is a folder. */
 
-/**
- * `npm run test:long`: searches at random, many kills and power cuts, upgrades, damage, and what else takes its time.
- * All others are `npm test`.
- */
+/** `npm run test:long`: fault injection, simulation, upgrades and packaging. `npm test` runs all other files. */
 export const LONG = [
   'test/cli/unreachable.test.ts',
   'test/client/outages.test.ts',
@@ -71,7 +68,7 @@ export const LONG = [
   'test/storage/namespace-index/segment-namespaces.test.ts',
 ];
 
-/** What `unit` leaves out: it starts processes or servers, waits for a disk again and again, or searches at random. */
+/** Excluded from `npm run test:unit`: files that start processes or servers, sync disks often or search at random. */
 export const SLOW = [
   'test/cli/',
   'test/client/other-cluster.test.ts',
@@ -129,61 +126,21 @@ export const SLOW = [
   'test/wire/cloud-events.test.ts',
   'test/wire/scan-message.test.ts',
 ];
-/**
- * Files of test/cluster that wait for nodes much more than they make them work. Those that take longest come first, so
- * that none is the last one alone.
- */
-export const PATIENT = [
-  'faults/power-cut',
-  'operations/recover',
-  'membership/upgrade',
-  'membership/formation',
-  'membership/addresses',
-  'produce/aggregates',
-  'api/any-node',
-  'operations/backup',
-  'operations/bad-commands',
-  'api/bad-requests',
-  'consume/channels',
-  'faults/clocks',
-  'docs/coming-from',
-  'produce/conditions',
-  'faults/damage',
-  'api/doors',
-  'consume/group-loops',
-  'consume/groups',
-  'api/grpc',
-  'auth/hidden-namespaces',
-  'api/http-groups',
-  'faults/long-pause',
-  'streams/many-groups',
-  'faults/minority',
-  'produce/non-durable',
-  'auth/outsiders',
-  'auth/own-certificate',
-  'consume/parked',
-  'faults/paused-leader',
-  'auth/permissions',
-  'produce/producers',
-  'consume/read-your-writes',
-  'produce/receipts',
-  'membership/replaced-member',
-  'streams/retention',
-  'produce/schemas',
-  'operations/scrape',
-  'docs/security-guide',
-  'faults/silent-leader',
-  'api/socket',
-  'operations/status-log',
-  'streams/streams',
-  'docs/three-nodes-example',
-  'auth/tls',
-  'auth/tokens',
-  'consume/traces',
-  'docs/walkthrough',
-  'operations/watchdog',
-  'consume/webhooks',
-  'produce/writer',
-].map((name) => `test/cluster/${name}.test.ts`);
-/** Keeps two processors busy for minutes by itself, in processes of its own. */
-export const BUSY = 'test/sim/coverage.test.ts';
+
+/** The slowest files. Each gets its own process and starts early, so that no core is idle at the end of a run. */
+export const FIRST = [
+  'test/sim/coverage.test.ts',
+  'test/package/anywhere.test.ts',
+  'test/sim/planted-bugs.test.ts',
+  'test/cluster/streams/streams.test.ts',
+  'test/cluster/consume/groups.test.ts',
+  'test/cli/commands.test.ts',
+];
+
+/** Files that saturate the machine or fail if a node is starved of CPU time. They run last, one at a time. */
+export const ALONE = [
+  'test/cluster/api/hostile.test.ts',
+  'test/cluster/faults/partition.test.ts',
+  'test/cluster/operations/event-loop.test.ts',
+  'test/cluster/produce/one-shot-producers.test.ts',
+];

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 
 test('an error is an instance of every copy of its class, and of no other class', async () => {
-  const copy = await import(`${new URL('../../src/base/errors.ts', import.meta.url).href}?copy`);
+  const copy = await import(`${import.meta.resolve('../../src/base/errors.js')}?copy`);
   const [own, others] = [new FlotillaError('NOT_FOUND', 'gone'), new copy.FlotillaError('NOT_FOUND', 'gone')];
   assert.notEqual(copy.FlotillaError, FlotillaError);
   class Special extends FlotillaError {}

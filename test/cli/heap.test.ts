@@ -4,11 +4,12 @@ import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Bursts } from '../../cli/server/heap.js';
+import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/young-generation-fixture.ts', import.meta.url));
 
 async function largestMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonly string[]): Promise<number> {
-  const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, '--import', 'tsx', FIXTURE, mode]);
+  const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, ...programArguments(FIXTURE), mode]);
   return Number(stdout) / 2 ** 20;
 }
 

@@ -8,6 +8,7 @@ import type { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/serve-fixture.ts', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-serve-'));
@@ -24,7 +25,7 @@ function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
 }
 
 function serve(args: readonly string[], options: { env?: Record<string, string>; ipc?: boolean } = {}) {
-  const child = spawn(process.execPath, ['--import', 'tsx', FIXTURE, ...args], {
+  const child = spawn(process.execPath, [...programArguments(FIXTURE), ...args], {
     env: environment(options.env ?? {}),
     stdio: ['ignore', 'pipe', 'pipe', ...(options.ipc ? (['ipc'] as const) : [])],
   });
@@ -108,7 +109,7 @@ describe('a server process', { concurrency: 4 }, () => {
   }
 
   it('ends when npm is no longer its parent', async () => {
-    const fixture = JSON.stringify(['--import', 'tsx', FIXTURE, 'runs']);
+    const fixture = JSON.stringify([...programArguments(FIXTURE), 'runs']);
     const launcher = `require('node:child_process').spawn(process.execPath, ${fixture}, { stdio: 'inherit' })`;
     const child = spawn(process.execPath, ['-e', launcher], {
       env: environment({ npm_execpath: '/npm' }),
@@ -173,7 +174,7 @@ describe('a server process', { concurrency: 4 }, () => {
   }
 
   it('goes on, and stops, where nobody reads its output', async () => {
-    const child = spawn(process.execPath, ['--import', 'tsx', FIXTURE, 'talks'], {
+    const child = spawn(process.execPath, [...programArguments(FIXTURE), 'talks'], {
       env: environment({}),
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     });

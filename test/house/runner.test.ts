@@ -29,6 +29,8 @@ test('one failing test fails the run, and the output ends with the summary of al
   assert.equal(code, 1);
   assert.match(output, /tests 2\n.*suites 0\n.*pass 1\n.*fail 1\n/);
   assert.match(output, /test: failed: fails: on purpose\n/);
+  assert.match(output, /slowest files:\n(.* s {2}test\/(base\/good|cluster\/bad)\.test\.ts.*\n){2}/);
+  assert.match(output, /test\/cluster\/bad\.test\.ts:3:/, 'stack traces point to the source');
   assert.equal(output.match(/duration_ms/g)?.length, 1, output);
 });
 
@@ -54,10 +56,10 @@ test('nothing to run is a failure: no file, an unknown path, a file without a te
   assert.match(empty.output, /no test ran in test\/base\/empty\.test\.ts/);
   const unknown = await run(house, 'test/bass');
   assert.equal(unknown.code, 1);
-  assert.match(unknown.output, /test\/bass is no test file/);
+  assert.match(unknown.output, /test\/bass matches no test file/);
 });
 
-test('files of test/cluster run one after another, after the others', async (context) => {
+test('files listed in ALONE run one at a time, after the others', async (context) => {
   const noted = testFile(
     "import { appendFileSync } from 'node:fs';",
     "import { setTimeout as sleep } from 'node:timers/promises';",
@@ -72,6 +74,8 @@ test('files of test/cluster run one after another, after the others', async (con
     'test/wire/c.test.ts': noted,
     'test/cluster/a.test.ts': noted,
     'test/cluster/b.test.ts': noted,
+    'test/sets.mjs': `export const LONG = [], SLOW = [], FIRST = [];
+      export const ALONE = ['test/cluster/a.test.ts', 'test/cluster/b.test.ts'];`,
   });
   assert.equal((await run(house)).code, 0);
   const order = readFileSync(join(house, 'order.log'), 'utf8').trimEnd().split('\n');
@@ -79,6 +83,29 @@ test('files of test/cluster run one after another, after the others', async (con
     order,
     ['c', 'a', 'b'].flatMap((file) => [`begin ${file}.test.ts`, `end ${file}.test.ts`]),
   );
+});
+
+test('a changed or deleted source file never runs from stale compiler output', async (context) => {
+  const house = plant(context, { 'test/base/a.test.ts': `import './part.js';\n${PASSES}`, 'test/base/part.ts': '' });
+  assert.equal((await run(house)).code, 0);
+  writeFileSync(join(house, 'test/base/part.ts'), FAILS);
+  assert.match((await run(house)).output, /failed: fails: on purpose/);
+  rmSync(join(house, 'test/base/part.ts'));
+  assert.match((await run(house)).output, /ERR_MODULE_NOT_FOUND/);
+});
+
+test('soak runs only the files that scale, at their large size', async (context) => {
+  const house = plant(context, {
+    'test/support/scale.ts': readFileSync(join(ROOT, 'test/support/scale.ts'), 'utf8'),
+    'test/base/random.test.ts': testFile(
+      "import { scaled } from '../support/scale.js';",
+      "test(scaled('small', 'large'), () => {});",
+    ),
+    'test/base/bad.test.ts': FAILS,
+  });
+  const { code, output } = await run(house, 'soak');
+  assert.equal(code, 0, output);
+  assert.match(output, /✔ large/);
 });
 
 test('a signal ends the files under way, and the run fails', async (context) => {
@@ -107,7 +134,7 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   writeFileSync(join(house, 'package.json'), '{"type":"module"}');
   mkdirSync(join(house, 'test'));
   mkdirSync(join(house, 'scripts'));
-  for (const script of ['test/run.mjs', 'test/sets.mjs', 'scripts/parent.mjs'])
+  for (const script of ['test/run.mjs', 'test/compile.mjs', 'test/sets.mjs', 'tsconfig.json', 'scripts/parent.mjs'])
     copyFileSync(join(ROOT, script), join(house, script));
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(join(house, dirname(path)), { recursive: true });

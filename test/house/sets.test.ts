@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { BUSY, LONG, PATIENT, SLOW } from '../sets.mjs';
+import { ALONE, FIRST, LONG, SLOW } from '../sets.mjs';
 import { houseFiles } from './tidy-rules.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
@@ -37,7 +37,7 @@ test('the unit tests are among the fast ones', () => {
 });
 
 test('the lists of sets.mjs name files and folders that are there', () => {
-  const named = [...LONG, ...SLOW, ...PATIENT, BUSY];
+  const named = [...LONG, ...SLOW, ...FIRST, ...ALONE];
   assert.deepEqual(
     named.filter((path) => !existsSync(join(ROOT, path))),
     [],

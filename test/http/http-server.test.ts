@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import { connect, Server, type Socket } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { HttpServer, type HttpServerOptions } from '../../src/http/index.js';
@@ -240,16 +240,20 @@ describe('HTTP server', () => {
     await second.close();
   });
 
-  it('an address that this machine lacks is named, with what to do', async () => {
+  it('an address that this machine lacks is named, with what to do', async (context) => {
+    context.mock.method(Server.prototype, 'listen', function (this: Server) {
+      setImmediate(() => this.emit('error', Object.assign(new Error('not available'), { code: 'EADDRNOTAVAIL' })));
+      return this;
+    });
     const server = new HttpServer({
       readiness: () => ({ ready: true, reasons: [] }),
       exposition: async () => ({ contentType: '', body: '' }),
       logger,
     });
-    await assert.rejects(server.listen('203.0.113.7', 0), /203\.0\.113\.7.*--host/);
+    await assert.rejects(server.listen('127.0.0.7', 0), /127\.0\.0\.7.*--host/);
   });
 
-  it('close waits for nobody who keeps a connection open', async () => {
+  it('close waits for nobody who keeps a connection open', async (context) => {
     const port = await start();
     const idle = connect(port, '127.0.0.1');
     await once(idle, 'connect');
@@ -259,9 +263,11 @@ describe('HTTP server', () => {
     const closed = Promise.all([once(idle, 'close'), once(slow, 'close')]);
     idle.resume();
     slow.resume();
-    const startMs = performance.now();
-    await open[0]?.close();
-    assert.ok(performance.now() - startMs < 3000);
+    context.mock.timers.enable({ apis: ['setTimeout'] });
+    const closing = open[0]?.close();
+    context.mock.timers.tick(500);
+    context.mock.timers.reset();
+    await closing;
     await closed;
     await assert.rejects(get(port, '/livez'));
   });

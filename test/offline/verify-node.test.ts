@@ -25,6 +25,7 @@ import {
   scratchDirectory,
   segmentsPath,
 } from '../storage/fixture.js';
+import { programArguments } from '../support/processes/program.js';
 
 const SEGMENT_BYTES = 8 * 1024;
 const ACTOR = actorId(1);
@@ -131,7 +132,7 @@ test('a node that runs is refused, with the way over the network', async (t) => 
   const { dir } = await written(t);
   // In another process: a kernel lock is a process's, and this one may take it twice.
   const script = fileURLToPath(new URL('../storage/directory/lock-holder.ts', import.meta.url));
-  const child = spawn(process.execPath, ['--import', 'tsx', script, dir], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [...programArguments(script), dir], { stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
   await assert.rejects(verify(dir), { code: 'INVALID_ARGUMENT', message: /running.*dump -H/ });

@@ -5,13 +5,14 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { seededRandom } from '../../src/base/index.js';
+import { programArguments } from '../support/processes/program.js';
 import { append, GROUP, newNode, openNode, RecordChain, readAll, scratchDirectory } from './fixture.js';
 
 const WRITER = fileURLToPath(new URL('./writer.ts', import.meta.url));
 
 /** Runs the writer until `enough` lines came, kills it and returns them all. */
 async function runWriter(t: TestContext, dir: string, options: { seed: number; killAfter: number }): Promise<string[]> {
-  const child = spawn(process.execPath, ['--import', 'tsx', WRITER, dir, String(options.seed)], {
+  const child = spawn(process.execPath, [...programArguments(WRITER), dir, String(options.seed)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.after(() => child.kill('SIGKILL'));
@@ -63,9 +64,7 @@ test('a full disk fails once, and keeps what was acknowledged', async (t) => {
       '-c',
       'ulimit -f 200; trap "" XFSZ; exec "$0" "$@"',
       process.execPath,
-      '--import',
-      'tsx',
-      WRITER,
+      ...programArguments(WRITER),
       dir,
       '5',
       'no',

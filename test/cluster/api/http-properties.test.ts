@@ -1,4 +1,4 @@
-/** Thousands of requests that the OpenAPI document allows or nearly allows: each is answered as it says. */
+/** Random requests that the OpenAPI document allows or nearly allows: each is answered as it says. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
@@ -10,8 +10,9 @@ import type { Operation } from '../../../src/http/routes/route.js';
 import type { Problem } from '../../../src/http/server/problem.js';
 import { routesOfNobody } from '../../support/clients/http-operations.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
+import { scaled } from '../../support/scale.js';
 
-const REQUESTS = 4000;
+const REQUESTS = scaled(1200, 4000);
 const AT_ONCE = 8;
 const SEED = 1;
 /** An event stream goes on; its begin is enough. */
@@ -29,7 +30,7 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   since: ['1h', '2026-01-01', '0', 'x'],
   startAfter: ['1.1', '3.1', '99.1', 'x'],
   endBefore: ['5.1', '99.1', 'x'],
-  url: ['http://127.0.0.1:1/', 'https://example.invalid/', 'ftp://x', 'x'],
+  url: ['http://127.0.0.1:1/', 'https://localhost:1/', 'ftp://127.0.0.1:1', 'x'],
   specversion: ['1.0', '0.3'],
 };
 const OTHERS = ['', 'x', '/a', 'é\u0000', '\ufeff', '1', 'null', 'a'.repeat(2000)];

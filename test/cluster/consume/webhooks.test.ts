@@ -9,7 +9,7 @@ import { withReadyCluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
-const ALLOWED = ['--webhook-allow', '127.0.0.0/8'];
+const ALLOWED = ['--webhook-allow', '127.0.0.1'];
 
 /** Ids of events that were appended one after another. */
 async function append(client: FlotillaClient, count: number): Promise<string[]> {
@@ -106,7 +106,7 @@ const MISHAPS: readonly (number | ((response: ServerResponse) => void))[] = [
   500,
   () => undefined,
   (response) => response.socket?.write('HTTP/1.1 200 OK\r\nContent-'),
-  (response) => response.writeHead(307, { location: 'http://10.0.0.1/' }).end(),
+  (response) => response.writeHead(307, { location: 'http://127.0.0.2:1/' }).end(),
   410,
   (response) => setTimeout(() => response.writeHead(503).end(), 200),
 ];
@@ -270,7 +270,7 @@ test(
 
     const taken = await command('create', 'shop', receiver.url);
     assert.match(taken.stderr, /there is a webhook or a consumer group "shop".* \(ALREADY_EXISTS\)/);
-    const wrong = await command('create', 'other', 'ftp://shop.example');
+    const wrong = await command('create', 'other', 'ftp://127.0.0.1:1');
     assert.match(wrong.stderr, /^error: url: it must be an http or https URL/);
     // Its events are not for others, and its settings are its own.
     await assert.rejects(client.group('shop').deliveries().next(), {

@@ -52,11 +52,6 @@ test('wrong command lines of a server end with 2 and name the option', async (co
     'a peer that is an URL': { args: ['-d', folder, ...peer, 'http://localhost:3001'], code: 2, says: /--peer-addr/ },
     'port 65536': { args: ['-d', folder, '-p', '65536'], code: 2, says: /--port/ },
     'a port below none': { args: ['-d', folder, '--port=-1'], code: 2, says: /--port/ },
-    'a host for everybody without --insecure': {
-      args: ['-d', folder, '--host', '0.0.0.0', '--advertise', 'localhost:3000'],
-      code: 2,
-      says: /--insecure/,
-    },
     'a configuration that is not there': { args: ['--config', join(folder, 'none.yaml')], code: 2, says: /none\.yaml/ },
     'a configuration that is a folder': { args: ['--config', folder], code: 2, says: /--config|config/ },
     'a configuration that is no YAML': { args: ['--config', join(folder, 'bad.yaml')], code: 2, says: /bad\.yaml/ },

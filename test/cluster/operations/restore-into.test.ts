@@ -38,7 +38,7 @@ test(
     for (let batch = 0; batch < 12; batch++) await write();
     await orders.setStream({ maxEvents: 500, schemas: { '/typed/**': { type: 'object' } } });
     await orders.channel('threes').create({ glob: '/orders/3' });
-    await orders.webhook('shop').create({ url: 'https://shop.example/hook', glob: '/none' });
+    await orders.webhook('shop').create({ url: 'https://127.0.0.1:1/hook', glob: '/none' });
     await until('old segments are gone', async () => (await orders.stream()).beginIndex > 0);
     // From here on nothing else goes, so that both streams have the same events.
     await orders.setStream({ maxEvents: null, maxAgeMs: 86_400_000 });

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { actorId } from '../../../src/base/index.js';
 import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
+import { programArguments } from '../../support/processes/program.js';
 import {
   append,
   GROUP,
@@ -35,7 +36,9 @@ async function formed(t: TestContext): Promise<string> {
 
 async function holdInChild(t: TestContext, dataDir: string): Promise<ReturnType<typeof spawn>> {
   const script = fileURLToPath(new URL('./lock-holder.ts', import.meta.url));
-  const child = spawn(process.execPath, ['--import', 'tsx', script, dataDir], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [...programArguments(script), dataDir], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   t.after(() => child.kill('SIGKILL'));
   assert.ok(child.stdout);
   const lines = createInterface({ input: child.stdout });

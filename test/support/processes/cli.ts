@@ -1,6 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { NO_EXTRA_CERTIFICATES } from './command-process.js';
 
 /** The built command, as a user has it: to compile it anew for each of a hundred runs takes longer than they do. */
 export const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));
@@ -36,7 +37,7 @@ const commandLineOf = (args: readonly string[]): string[] => [COMMAND, ...args];
 
 function environmentWith(env: Readonly<Record<string, string>>): NodeJS.ProcessEnv {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));
-  return { ...inherited, ...env };
+  return { ...inherited, ...NO_EXTRA_CERTIFICATES, ...env };
 }
 
 /** Runs the command line to its end, with something else than pipes for its stdin and stdout. */

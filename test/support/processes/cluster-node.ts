@@ -8,7 +8,7 @@ import { RpcClient } from '../../../src/rpc/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../fakes/read-request.js';
 import type { Dialling } from '../faults/network.js';
-import { COMMAND, type Exit, plainEnvironment } from './command-process.js';
+import { COMMAND, type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
@@ -118,7 +118,7 @@ export class ClusterNode {
       process.execPath,
       ['--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
       {
-        env: plainEnvironment({ ...environment, ...this.environment }),
+        env: plainEnvironment({ ...NO_EXTRA_CERTIFICATES, ...environment, ...this.environment }),
         stdio: ['ignore', log, log, 'ipc'],
       },
     );

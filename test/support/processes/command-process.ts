@@ -47,6 +47,9 @@ export function plainEnvironment(extra: Readonly<Record<string, string>> = {}): 
   return { ...Object.fromEntries(own), ...extra };
 }
 
+/** Node spends 0.1 s of each start parsing certificates if this variable is set. Only registry clients need it. */
+export const NO_EXTRA_CERTIFICATES = { NODE_EXTRA_CA_CERTS: '' };
+
 const living = new Set<CommandProcess>();
 
 /** Ends what a failed test left running, so that the run can end. */
@@ -132,7 +135,10 @@ export class CommandProcess {
 }
 
 export function startFlotilla(args: readonly string[], options: CommandOptions = {}): CommandProcess {
-  return new CommandProcess(process.execPath, [COMMAND, ...args], options);
+  return new CommandProcess(process.execPath, [COMMAND, ...args], {
+    ...options,
+    env: { ...NO_EXTRA_CERTIFICATES, ...options.env },
+  });
 }
 
 /** Runs the command line to its end. */

@@ -1,0 +1,85 @@
+/**
+ * Compiles the tests and the code they import to JavaScript, once for all test processes. Loading TypeScript through
+ * tsx instead costs each process one to two seconds of CPU time.
+ */
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { transform } from 'esbuild';
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url));
+const OUTPUT = join(ROOT, '.setup', 'tests');
+const FOLDERS = ['src', 'cli', 'scripts', 'bench', 'test'];
+const SETTINGS = ['test/compile.mjs', 'tsconfig.json', 'package-lock.json'];
+
+/** The absolute path of the output for a source file, given relative to the root. */
+export function compiledPath(source) {
+  return join(OUTPUT, source.replace(/\.ts$/, '.js'));
+}
+
+/** The source file, relative to the root, for the absolute path of an output or source file. */
+export function sourcePath(path) {
+  return path.startsWith(OUTPUT) ? relative(OUTPUT, path).replace(/\.js$/, '.ts') : relative(ROOT, path);
+}
+
+/** Compiles the files that changed since the last call, and deletes outputs whose source is gone. */
+export async function compile() {
+  const sources = filesIn(ROOT).filter((path) => /\.(ts|[cm]js|json)$/.test(path));
+  const wanted = new Set(sources.map(compiledPath));
+  for (const path of filesIn(OUTPUT).map((file) => join(OUTPUT, file))) {
+    if (path.endsWith('.js') && !wanted.has(path)) rmSync(path, { force: true });
+  }
+  const settingsMs = Math.max(...SETTINGS.map((path) => changedMs(join(ROOT, path))));
+  const isStale = (path) => changedMs(compiledPath(path)) <= Math.max(settingsMs, changedMs(join(ROOT, path)));
+  const tsconfigRaw = readFileSync(join(ROOT, 'tsconfig.json'), 'utf8');
+  await Promise.all(sources.filter(isStale).map((path) => compileFile(path, tsconfigRaw)));
+}
+
+async function compileFile(source, tsconfigRaw) {
+  const output = compiledPath(source);
+  const sourcefile = relative(dirname(output), join(ROOT, source));
+  if (!source.endsWith('.ts')) return replace(output, (path) => symlinkSync(sourcefile, path));
+  // Tests find fixtures relative to their source. The product finds its worker threads beside the compiled file.
+  const banner = /^(src|cli)\//.test(source)
+    ? ''
+    : `import.meta.url = new URL(${JSON.stringify(sourcefile)}, import.meta.url).href;`;
+  const { code, map } = await transform(readFileSync(join(ROOT, source), 'utf8'), {
+    loader: 'ts',
+    target: 'node20.19',
+    sourcemap: true,
+    sourcesContent: false,
+    sourcefile,
+    tsconfigRaw,
+    banner,
+  });
+  replace(`${output}.map`, (path) => writeFileSync(path, map));
+  replace(output, (path) => writeFileSync(path, `${code}//# sourceMappingURL=${basename(output)}.map\n`));
+}
+
+/** Replaces a file atomically, because another test run may be reading it. */
+function replace(path, create) {
+  const temporary = `${path}.${process.pid}`;
+  mkdirSync(dirname(path), { recursive: true });
+  create(temporary);
+  renameSync(temporary, path);
+}
+
+function filesIn(root) {
+  return FOLDERS.filter((folder) => changedMs(join(root, folder)) > 0).flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true }).map((path) => `${folder}/${path}`),
+  );
+}
+
+/** 0 if the file does not exist. Unlike mtime, ctime also advances when an older file is moved into place. */
+function changedMs(path) {
+  return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
+}
