@@ -21,7 +21,7 @@ const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
 const FILE_TIMEOUT_MS = 20 * 60_000;
 /** Two per core, because tests spend about half of their time waiting for timers and disks. */
 const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(2 * availableParallelism(), 8));
-const SLOWEST_SHOWN = 10;
+const SLOWEST_SHOWN = Number(process.env['TEST_SLOWEST'] ?? 10);
 const SETS = {
   all: () => true,
   fast: (file) => !LONG.includes(file),
@@ -43,7 +43,7 @@ const { run } = await import('node:test');
 const { spec: Spec } = await import('node:test/reporters');
 
 // Node 20 hands its own execArgv on to the files; later ones take the option of the same name.
-const execArgv = ['--enable-source-maps'];
+const execArgv = ['--enable-source-maps', '--require', join(ROOT, 'test/untracked-promises.cjs')];
 process.execArgv.push(...execArgv);
 
 const stop = new AbortController();

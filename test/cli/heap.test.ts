@@ -27,8 +27,8 @@ it('leaves the size that the process was started with', async () => {
 for (const halfMiB of [4, 16]) {
   it(`gives back the memory of a burst once the process is quiet, with halves of ${halfMiB} MiB`, async () => {
     const fixture = fileURLToPath(new URL('../support/processes/burst-fixture.ts', import.meta.url));
-    const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`, '--import', 'tsx'];
-    const { stdout } = await promisify(execFile)(process.execPath, [...options, fixture]);
+    const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`];
+    const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(fixture)]);
     assert.equal(stdout, '1000');
   });
 }

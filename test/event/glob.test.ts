@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { compileGlob, DEFAULT_GLOB } from '../../src/event/index.js';
+import { scaled } from '../support/scale.js';
 
 /** Each row: a pattern, what it matches, what it does not. */
 const TABLE: readonly (readonly [pattern: string, matching: readonly string[], other: readonly string[]])[] = [
@@ -206,7 +207,7 @@ describe('glob', () => {
     ]) {
       const glob = compileGlob(pattern);
       assert.equal(glob.matches(subject), false);
-      assert.ok(processorMs(() => glob.matches(subject)) < 300, pattern.slice(0, 20));
+      assert.ok(processorMs(() => glob.matches(subject)) < scaled(1500, 300), pattern.slice(0, 20));
     }
   });
 
@@ -232,10 +233,10 @@ describe('glob', () => {
     [`${'.*/**/'.repeat(170)}b`, './'.repeat(512)],
   ];
   for (const [pattern, name] of hostile) {
-    test(`${pattern.slice(0, 12)}… of ${pattern.length} takes less than 5 ms on a name of ${name.length}`, () => {
+    test(`${pattern.slice(0, 12)}… of ${pattern.length} takes little CPU time on a name of ${name.length}`, () => {
       const glob = compileGlob(pattern);
       assert.equal(glob.matches(name), false);
-      assert.ok(processorMs(() => glob.matches(name)) < 5);
+      assert.ok(processorMs(() => glob.matches(name)) < scaled(25, 5));
     });
   }
 });

@@ -17,8 +17,9 @@ import { CLUSTER_GROUP } from '../../src/cluster/index.js';
 import { type MembersView, removeMember, takeInMember } from '../../src/service/cluster/members.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
+import { scaled } from '../support/scale.js';
 
-const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 30);
+const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(15, 90));
 const STEPS = 40;
 const STREAM = groupId(1);
 const SPARES = [4, 5, 6];
@@ -233,6 +234,6 @@ test(`members, configurations and states agree in the end, over ${SEEDS} seeds`,
   }
   t.diagnostic(JSON.stringify(total));
   // A single seed need not meet all of them.
-  if (SEEDS < 30) return;
+  if (SEEDS < 15) return;
   for (const [name, count] of Object.entries(total)) assert.ok(count > 0, `nothing was ${name}`);
 });

@@ -7,9 +7,10 @@ import { MembershipReconciler } from '../../src/cluster/membership-reconciler.js
 import { ClusterAdmission } from '../../src/machine/cluster/cluster-kind.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
 import { Group } from '../../src/raft-group/group.js';
+import { scaled } from '../support/scale.js';
 import { StreamHistory, smallHistory } from './stream-history.js';
 
-const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 20);
+const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(8, 60));
 const SEEDS_FOR_A_BUG = 100;
 
 test(`${SEEDS} histories of streams that come, move and go among faults keep their invariants`, async (context) => {
@@ -40,8 +41,8 @@ function requireEvenShares({ members, streams }: ClusterState): void {
   }
 }
 
-test('300 streams spread over nine nodes among faults, and over the rest when one leaves and one is lost', async () => {
-  const history = new StreamHistory(1, { nodes: 9, streams: 300 });
+test('streams spread over nine nodes among faults, and over the rest when one leaves and one is lost', async () => {
+  const history = new StreamHistory(1, { nodes: 9, streams: scaled(90, 300) });
   await history.begin();
   for (let actor = 4; actor <= 9; actor++) await history.join(actor);
   await history.agree();

@@ -10,8 +10,9 @@ import type { Proposed } from '../../src/machine/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { type Fate, fateOf } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
+import { scaled } from '../support/scale.js';
 
-const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? 20);
+const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(10, 60));
 const STEPS = 40;
 const ACTORS = [1, 2, 3];
 

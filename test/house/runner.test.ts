@@ -108,6 +108,19 @@ test('soak runs only the files that scale, at their large size', async (context)
   assert.match(output, /✔ large/);
 });
 
+test('without promise tracking, suites still nest and an unhandled rejection still fails the run', async (context) => {
+  const house = plant(context, {
+    'test/sim/a.test.ts': testFile(
+      "test.describe('outer', () => void test('inner', () => {}));",
+      "test('rejects', () => new Promise((end) => { Promise.reject(new Error('lost')); setTimeout(end, 10); }));",
+    ),
+  });
+  const { code, output } = await run(house);
+  assert.equal(code, 1, output);
+  assert.match(output, /^ {2}\S*✔ inner/m);
+  assert.match(output, /Error: lost/);
+});
+
 test('a signal ends the files under way, and the run fails', async (context) => {
   const waits = testFile(
     "import { renameSync, writeFileSync } from 'node:fs';",
@@ -134,7 +147,14 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   writeFileSync(join(house, 'package.json'), '{"type":"module"}');
   mkdirSync(join(house, 'test'));
   mkdirSync(join(house, 'scripts'));
-  for (const script of ['test/run.mjs', 'test/compile.mjs', 'test/sets.mjs', 'tsconfig.json', 'scripts/parent.mjs'])
+  for (const script of [
+    'test/run.mjs',
+    'test/compile.mjs',
+    'test/untracked-promises.cjs',
+    'test/sets.mjs',
+    'tsconfig.json',
+    'scripts/parent.mjs',
+  ])
     copyFileSync(join(ROOT, script), join(house, script));
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(join(house, dirname(path)), { recursive: true });

@@ -3,10 +3,11 @@ import { test } from 'node:test';
 import { actorId, FlotillaError, type Member, type Random, seededRandom } from '../../src/base/index.js';
 import { type DiscoveryClient, Formation, type Founded } from '../../src/peer/index.js';
 import { NodeKey, SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { scaled } from '../support/scale.js';
 import { silentLogger } from './peer-fixture.js';
 
 const ROUND_MS = 4;
-const SCENARIOS = 120;
+const SCENARIOS = scaled(60, 120);
 /** What a network that falls in two lasts at most. */
 const STEPS = 400;
 

@@ -10,13 +10,13 @@ test('a password is known again by its hash, however it is typed, and no other o
   assert.equal(await passwords.matches('ein Fluß, ein Café', hash), false);
 });
 
-test('to refuse a user that is not there takes as long as to refuse a wrong password', async () => {
+test('to refuse a user that is not there takes as much CPU time as to refuse a wrong password', async () => {
   const passwords = new Passwords();
   const hash = await passwords.hash('something');
   const timeOf = async (of: string | undefined): Promise<number> => {
-    const beginMs = performance.now();
+    const before = process.cpuUsage();
     assert.equal(await passwords.matches('x', of), false);
-    return performance.now() - beginMs;
+    return process.cpuUsage(before).user / 1000;
   };
   const [known, unknown] = [await timeOf(hash), await timeOf(undefined)];
   assert.ok(unknown > known / 3, `${unknown} ms, and ${known} ms`);

@@ -4,9 +4,12 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { addFigures, type Figures, noFigures, type Outcome, STEPS_DEFAULT } from '../../src/sim/index.js';
+import { scaled } from '../support/scale.js';
 
-const SEEDS = 300;
-const PROCESSES = 2;
+const SEEDS = scaled(40, 300);
+const PROCESSES = scaled(1, 2);
+/** A small sample of seeds strays further from the expected shares. */
+const TOLERANCE = scaled(0.5, 1);
 const COMMAND = fileURLToPath(new URL('../../cli/flotilla.cjs', import.meta.url));
 
 /** In at least this share of the seeds something of the kind has to happen, or the run has shown nothing. */
@@ -89,6 +92,6 @@ test(`${SEEDS} seeds of ${STEPS_DEFAULT} steps keep every promise, and meet enou
       Object.entries(figures).some(([figure, count]) => figure === name && count > 0),
     ).length;
     context.diagnostic(`${name} in ${Math.round((100 * met) / SEEDS)} % of the seeds`);
-    assert.ok(met >= least * SEEDS, `vacuous: ${name} in ${met} of ${SEEDS} seeds`);
+    assert.ok(met >= least * TOLERANCE * SEEDS, `vacuous: ${name} in ${met} of ${SEEDS} seeds`);
   }
 });

@@ -7,6 +7,8 @@ import { PLANTED_BUGS } from './planted-bugs.js';
 
 const SEEDS_MAX = 2000;
 const STEPS = 2000;
+/** Runs known to pass without a bug. Many bugs are found by the same seed. */
+const passed = new Set<string>();
 
 /** The first failure that the bug leads to. */
 async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise<SimulationFailure | undefined> {
@@ -36,6 +38,9 @@ for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
     );
     context.diagnostic(`${failure.property}: ${failure.message.split('\n')[0]}`);
     // The code without it passes where it fails.
-    await runSeed({ seed: failure.seed, steps: planted.steps ?? STEPS });
+    const options = { seed: failure.seed, steps: planted.steps ?? STEPS };
+    const key = JSON.stringify(options);
+    if (!passed.has(key)) await runSeed(options);
+    passed.add(key);
   });
 }

@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
 import { logIndex } from '../../src/base/index.js';
+import { scaled } from '../support/scale.js';
 import {
   append,
   checksums,
@@ -157,6 +158,6 @@ test('the storage does what a list of records does', async (t) => {
         await pair.end();
       }
     }),
-    { numRuns: 15 },
+    { numRuns: scaled(6, 60), seed: scaled(1, Date.now()) },
   );
 });

@@ -4,7 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** Generous: these tests share a slow machine with everything else that runs on it. */
 export const DEADLINE_MS = 60_000;
 
+/** Polls are frequent at first, so short waits end promptly, and then slow down, so long waits cost little CPU time. */
 const POLL_MS = 40;
+const POLL_MS_MAX = 150;
 
 export interface UntilOptions {
   readonly timeoutMs?: number;
@@ -22,12 +24,13 @@ export async function until<T>(
   condition: () => T | Promise<T>,
   options: UntilOptions = {},
 ): Promise<Exclude<T, false | undefined>> {
-  const { timeoutMs = DEADLINE_MS, everyMs = POLL_MS, state = () => '' } = options;
-  const deadline = performance.now() + timeoutMs;
+  const { timeoutMs = DEADLINE_MS, everyMs, state = () => '' } = options;
+  const startMs = performance.now();
   for (;;) {
     const found = await condition();
     if (found !== false && found !== undefined) return found as Exclude<T, false | undefined>;
-    if (performance.now() > deadline) assert.fail(`waited ${timeoutMs} ms in vain until ${what}\n${state()}`);
-    await sleep(everyMs);
+    const waitedMs = performance.now() - startMs;
+    if (waitedMs > timeoutMs) assert.fail(`waited ${timeoutMs} ms in vain until ${what}\n${state()}`);
+    await sleep(everyMs ?? Math.min(POLL_MS + waitedMs / 15, POLL_MS_MAX));
   }
 }

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { LogSink } from '../../src/telemetry/log-sink.js';
+import { mockedTime } from '../support/fakes/mocked-time.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-sink-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -39,9 +40,7 @@ describe('log sink', () => {
     let dropped = 0;
     const sink = new LogSink(writer, () => dropped++);
     const lines = LIMITS.logBufferBytes / 1024 + 1000;
-    const startMs = performance.now();
     for (let index = 0; index < lines; index++) sink.write(line(index));
-    assert.ok(performance.now() - startMs < 5000);
     assert.ok(dropped > 0 && dropped < 1000, `${dropped} dropped`);
 
     let text = '';
@@ -69,14 +68,17 @@ describe('log sink', () => {
     assert.equal(text.split('\n').at(-2), line(199).slice(0, -1));
   });
 
-  it('flush ends in time where the reader stays away', async () => {
+  it('flush ends in time where the reader stays away', async (context) => {
+    const pass = mockedTime(context);
     const { writer } = pipe();
     const sink = new LogSink(writer);
     for (let index = 0; index < 200; index++) sink.write(line(index));
-    const startMs = performance.now();
-    await sink.flush();
-    const tookMs = performance.now() - startMs;
-    assert.ok(tookMs >= LIMITS.logFlushMs / 2 && tookMs < LIMITS.logFlushMs * 5, `${tookMs} ms`);
+    let isFlushed = false;
+    void sink.flush().then(() => {
+      isFlushed = true;
+    });
+    while (!isFlushed && performance.now() < 2 * LIMITS.logFlushMs) await pass(1);
+    assert.equal(performance.now(), LIMITS.logFlushMs);
   });
 
   it('a FIFO is opened without its reader, who gets what was written before, and may be followed by another', () => {

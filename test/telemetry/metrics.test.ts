@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import { ERRORS } from '../../src/base/index.js';
 import { EventLoopMonitor } from '../../src/telemetry/event-loop-delay.js';
 import { createMetrics, type Metrics, RAFT_ROLES } from '../../src/telemetry/index.js';
+import { mockedTime } from '../support/fakes/mocked-time.js';
 
 interface Family {
   readonly name: string;
@@ -192,22 +193,17 @@ describe('metrics', () => {
 });
 
 describe('event-loop delay', () => {
-  it('shows a stall, and not the interval of its own samples', async () => {
+  it('shows a stall, and not the interval of its own samples', async (context) => {
+    const pass = mockedTime(context);
     const monitor = new EventLoopMonitor();
     try {
       // Some quiet samples first: the median is that of a node that is not stalled.
-      const untilMs = performance.now() + 2000;
-      while (performance.now() < untilMs) await new Promise((resolve) => setTimeout(resolve, 5));
-      // An idle process is looked at every 500 ms.
-      const stallEndsMs = performance.now() + 700;
-      while (performance.now() < stallEndsMs);
-      let read = monitor.read();
-      for (let tries = 0; tries < 100 && read.maxSeconds < 0.05; tries++) {
-        await new Promise((resolve) => setTimeout(resolve, 10));
-        read = monitor.read();
-      }
-      assert.ok(read.maxSeconds > 0.05 && read.maxSeconds < 5, `max ${read.maxSeconds}`);
-      assert.ok(read.p50Seconds < 0.02, `p50 ${read.p50Seconds}`);
+      for (let step = 0; step < 50; step++) await pass(100);
+      await pass(1200);
+      // The next sample was due 100 to 500 ms into the stall.
+      const read = monitor.read();
+      assert.ok(read.maxSeconds > 0.69 && read.maxSeconds < 1.11, `max ${read.maxSeconds}`);
+      assert.ok(read.p50Seconds < 0.001, `p50 ${read.p50Seconds}`);
     } finally {
       monitor.close();
     }

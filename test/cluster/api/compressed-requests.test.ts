@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib';
 import { LIMITS } from '../../../src/base/index.js';
 import { encodeMessage, proto } from '../../../src/wire/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
+import { newEvent } from '../../support/processes/cluster-node.js';
 
 const MIB = 1024 * 1024;
 /**
@@ -15,8 +15,6 @@ const MIB = 1024 * 1024;
  * times that.
  */
 const RESIDENT_BYTES_MAX = 700 * MIB;
-/** Before: 8 to 17 s. It is some 50 ms on a machine that has nothing else to do. */
-const ANSWER_MS_MAX = 4000;
 
 /** So many events, each of which is nothing. */
 const emptyEvents = (count: number): Buffer => Buffer.alloc(2 * count, Uint8Array.from([0x12, 0x00]));
@@ -25,7 +23,6 @@ test(
   'requests of some KB that inflate to millions of events are refused, one and a hundred at once, and the node goes on',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    const attention = watch(node);
     const session = connect(`http://${node.address}`);
     const refused = {
       status: '3',
@@ -56,8 +53,7 @@ test(
       });
     }
     session.destroy();
-    const longestMs = await attention.end();
-    assert.ok(longestMs < ANSWER_MS_MAX, `the node was silent for ${longestMs} ms`);
+    cluster.requireMovingLoops();
     const peak = node.residentBytes('peak');
     assert.ok(peak < RESIDENT_BYTES_MAX, `it took ${Math.round(peak / MIB)} MiB`);
     assert.equal((await cluster.equalDumps()).length, 2 * LIMITS.eventsPerBatch);
@@ -87,24 +83,4 @@ async function append(
   await once(stream, 'close');
   const text = decodeURI(String(told['grpc-message'] ?? ''));
   return { status: String(told['grpc-status']), message: text === 'OK' ? '' : text };
-}
-
-/** Asks a node all the time how it is; `end` tells how long the longest answer took. */
-function watch(node: ClusterNode): { end(): Promise<number> } {
-  let longestMs = 0;
-  let watching = true;
-  const done = (async () => {
-    while (watching) {
-      const start = performance.now();
-      assert.ok((await node.status()) !== undefined);
-      longestMs = Math.max(longestMs, performance.now() - start);
-    }
-  })();
-  return {
-    end: async () => {
-      watching = false;
-      await done;
-      return longestMs;
-    },
-  };
 }

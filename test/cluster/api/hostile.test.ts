@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
+import { scaled } from '../../support/scale.js';
 
-test('nodes live through half a minute of hostile input, within their memory, and lose nothing', async (context) => {
-  const args = ['--import', 'tsx', 'scripts/hostile.ts', '--minutes', '0.5', '--seed', '1', '--untimed'];
+test('nodes live through hostile input, within their memory, and lose nothing', async (context) => {
+  const args = ['--import', 'tsx', 'scripts/hostile.ts', '--minutes', scaled('0.25', '2'), '--seed', '1', '--untimed'];
   const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd: ROOT }).result(300_000);
   context.diagnostic(stdout.trimEnd().split('\n').at(-1) ?? '');
   assert.equal(code, 0, stdout + stderr);

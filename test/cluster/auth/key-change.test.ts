@@ -18,7 +18,11 @@ test('the key of a cluster is changed while programs write to it', async (contex
     { actions: ['append', 'read'], streams: [], namespaces: [] },
   ]);
   const client = cluster.client({ ca, apiKey });
-  const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, name: 'writer' });
+  const producers = new RecordedProducers((event) => client.produce(event), {
+    workers: 4,
+    isPaced: true,
+    name: 'writer',
+  });
   const restartWith = async (...keys: readonly TestKey[]): Promise<void> => {
     for (const node of cluster.nodes) {
       assert.deepEqual(await node.kill('SIGTERM'), { code: 0, signal: null });
@@ -61,7 +65,7 @@ test(
     await everywhere(200, first);
     let client = cluster.client({ ca, apiKey: first });
     const { token } = await client.access.createToken();
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4 });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(20);
     // As if its answer were lost.
     await access.rotateKey('shop');

@@ -32,7 +32,7 @@ test('clients are shown the certificate of the operator, nodes that of the clust
   await cluster.start();
   const node = cluster.node(1);
   const client = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, hosts: node.address });
-  const producers = new RecordedProducers((event) => client.produce(event), { workers: 1 });
+  const producers = new RecordedProducers((event) => client.produce(event), { workers: 1, isPaced: true });
   const tail = client.tail({ exclude: '/event' })[Symbol.asyncIterator]();
   await client.produce({ namespace: '/before' });
   assert.equal((await tail.next()).value?.namespace, '/before');

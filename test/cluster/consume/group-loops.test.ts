@@ -1,23 +1,25 @@
 /** A loop over the events of a group: what becomes of an event shows by how the loop goes on. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ConsumerGroup } from '../../../src/client/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
+import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';
 
+const withStream = sharedCluster({ nodes: 1 });
+
 /** A group that has so many events before it, one a namespace. */
-async function groupOf(cluster: Cluster, count: number): Promise<ConsumerGroup> {
-  const client = cluster.client();
+async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerGroup> {
   await client.append(Array.from({ length: count }, (_, n) => ({ namespace: `/jobs/${n}`, data: String(n) })));
-  return client.group('jobs', { glob: '/jobs/*', backoffMs: 20 });
+  // No test outlasts this timeout, so it is never the cause of a redelivery.
+  return client.group('jobs', { glob: '/jobs/*', ackTimeoutMs: 3_600_000, backoffMs: 20 });
 }
 
 const acknowledged = async (group: ConsumerGroup): Promise<number> => (await group.info()).acknowledged;
 
 test(
   'an event is done when the loop asks for the next one; the signal ends the loop there',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 50);
+  withStream(async (client) => {
+    const group = await groupOf(client, 50);
     const seen: string[] = [];
     const stop = new AbortController();
     for await (const { event } of group.deliveries({ signal: stop.signal })) {
@@ -42,8 +44,8 @@ test(
 
 test(
   'a loop that is left by break gives its event back, and the one that waited behind it',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 3);
+  withStream(async (client) => {
+    const group = await groupOf(client, 3);
     for await (const { event } of group) {
       assert.equal(event.text(), '0');
       break;
@@ -58,8 +60,8 @@ test(
 
 test(
   'what was answered for before the loop is left stays so, also where an error ends it',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 3);
+  withStream(async (client) => {
+    const group = await groupOf(client, 3);
     for await (const delivery of group) {
       await delivery.acknowledge();
       break;
@@ -72,15 +74,15 @@ test(
       }
     }, failure);
     assert.equal(await acknowledged(group), 2);
-    const [last] = (await cluster.client().readBatches({ glob: '/done' }).next()).value ?? [];
+    const [last] = (await client.readBatches({ glob: '/done' }).next()).value ?? [];
     assert.equal(last?.text(), '1');
   }),
 );
 
 test(
   'a loop that waits for an event can be left, and ends with its group',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 1);
+  withStream(async (client) => {
+    const group = await groupOf(client, 1);
     const loop = group.deliveries();
     assert.equal((await loop.next()).value?.event.text(), '0');
     const waiting = loop.next();
@@ -99,10 +101,9 @@ test(
 
 test(
   'an answer that was refused settles nothing: the event comes again after its pause',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 1);
+  withStream(async (client) => {
+    const group = await groupOf(client, 1);
     const attempts: number[] = [];
-    const began = performance.now();
     for await (const delivery of group.deliveries()) {
       attempts.push(delivery.attempt);
       const answer = delivery.respond([{ namespace: '/done' }], { expectNone: '/jobs/*' });
@@ -111,14 +112,13 @@ test(
       else break;
     }
     assert.deepEqual(attempts, [1, 2]);
-    assert.ok(performance.now() - began < 15_000, 'not after the time-out for answers');
   }),
 );
 
 test(
   'the process warns of the first failure of a handler that nobody else hears of',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 2);
+  withStream(async (client) => {
+    const group = await groupOf(client, 2);
     const warnings: Error[] = [];
     const warned = (warning: Error): void => void warnings.push(warning);
     process.on('warning', warned);
@@ -142,8 +142,8 @@ test(
 
 test(
   'what onFailure throws ends the member with just that, and its event comes again',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const group = await groupOf(cluster, 1);
+  withStream(async (client) => {
+    const group = await groupOf(client, 1);
     await assert.rejects(group.run('no function' as unknown as () => void), { code: 'INVALID_ARGUMENT' });
     const mistake = new RangeError('mine');
     const fail = (): never => {
@@ -160,8 +160,7 @@ test(
 
 test(
   'a group that retention has overtaken counts what it skipped, and a reset reaches the member that works',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const client = cluster.client();
+  withStream(async (client) => {
     const group = client.group('slow');
     await group.create();
     for (let at = 1; at <= 20; at++) await client.produce({ namespace: '/a', data: String(at) });
@@ -182,8 +181,7 @@ test(
 
 test(
   'a handler that ends its member at once has its event acknowledged',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const client = cluster.client();
+  withStream(async (client) => {
     await client.produce({ namespace: '/a' });
     const stop = new AbortController();
     await client.group('once').run(() => stop.abort(), { signal: stop.signal });

@@ -4,8 +4,9 @@ import { proto } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { append, newEvent, readThrough } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 
-const ROUNDS = 25;
+const ROUNDS = scaled(10, 100);
 
 test(
   'what is produced through any node is read at once at any other, and by itself without asking anybody',

@@ -6,10 +6,11 @@ import { ConsistentReader, Newest } from '../../support/clients/consistent-reade
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 
 /** CHAOS_SECONDS=60 and more is for finding something new; CHAOS_SEED draws the same faults again, at other moments. */
-const CHAOS_MS = Number(process.env['CHAOS_SECONDS'] ?? 6) * 1000;
-const SEED = Number(process.env['CHAOS_SEED'] ?? 1 + Math.floor(Math.random() * 2 ** 31));
+const CHAOS_MS = Number(process.env['CHAOS_SECONDS'] ?? scaled(6, 120)) * 1000;
+const SEED = Number(process.env['CHAOS_SEED'] ?? scaled(1, 1 + Math.floor(Math.random() * 2 ** 31)));
 const WRITE_PERIOD_MS = 5;
 /** Between two faults: at least, and at random more. */
 const CALM_MS = 100;

@@ -3,9 +3,10 @@ import { test } from 'node:test';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { type CommandProcess, startFlotilla } from '../../support/processes/command-process.js';
+import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
-const KILLS = 4;
+const KILLS = scaled(2, 10);
 const WORKERS = 8;
 
 test(
@@ -13,7 +14,7 @@ test(
     'comes twice',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS, isPaced: true });
     await producers.progress(100);
     for (let kill = 0; kill < KILLS; kill++) {
       const leader = await cluster.leader();

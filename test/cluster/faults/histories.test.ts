@@ -8,9 +8,10 @@ import { proto } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { DumpedEvent } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
-const FAULTS = Number(process.env['LEADER_FAULTS'] ?? 6);
+const FAULTS = Number(process.env['LEADER_FAULTS'] ?? scaled(3, 30));
 const PERIOD_MS = 100;
 const ARGS = ['--election-timeout', '400ms', '--heartbeat-interval', '50ms'];
 

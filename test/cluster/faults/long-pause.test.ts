@@ -10,7 +10,7 @@ import { until } from '../../support/until.js';
  * Long enough that the others give up every connection of a paused node, those that it dialled as well as their own.
  */
 const PAUSE_MS = 15_000;
-const WRITE_PERIOD_MS = 10;
+const WRITE_PERIOD_MS = 100;
 
 test(
   'a leader and a follower that were paused for a long time, as by a suspended machine, serve again, and stop ' +

@@ -4,8 +4,9 @@ import { proto } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import type { DumpedEvent } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 
-const ROUNDS = 20;
+const ROUNDS = scaled(3, 20);
 const WORKERS = 16;
 
 test(
@@ -14,7 +15,7 @@ test(
   // A shorter time-out only makes the rounds shorter: what must hold does not depend on it.
   withReadyCluster({ args: ['--election-timeout', '400ms'] }, async (cluster, context) => {
     const client = cluster.client({ timeoutMs: 60_000 });
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS, isPaced: true });
     let before: DumpedEvent[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       // From round to round another moment within the writes.

@@ -21,7 +21,7 @@ test(
     const written = names.slice(0, WRITTEN);
     const producers = written.map((name) => {
       const there = cluster.client({ stream: name });
-      return new RecordedProducers((event) => there.produce(event), { workers: 1, name });
+      return new RecordedProducers((event) => there.produce(event), { workers: 1, isPaced: true, name });
     });
     const allProgress = async (): Promise<void> => {
       await Promise.all(producers.map((producer) => producer.progress(10)));
@@ -78,7 +78,7 @@ test(
     assert.deepEqual(others, []);
     const drained = cluster.node(actor);
     await until('it leads', async () => (await client.transferLeadership(actor).catch(() => undefined)) === actor);
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: 2 });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: 2, isPaced: true });
     await producers.progress(10);
 
     const { code, stdout, stderr } = await drain(cluster, drained);

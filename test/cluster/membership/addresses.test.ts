@@ -12,7 +12,7 @@ test(
   withReadyCluster({}, async (cluster) => {
     // It is told of the first addresses only, none of which is left in the end.
     const client = cluster.client();
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4 });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(20);
     for (const node of cluster.nodes) {
       await moves(node);

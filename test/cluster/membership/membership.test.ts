@@ -30,7 +30,7 @@ test(
         lastMs = performance.now();
         return receipt;
       },
-      { workers: 8 },
+      { workers: 8, isPaced: true },
     );
     await producers.progress(50);
     for (const node of others.slice(0, 4)) await joins(cluster, node);

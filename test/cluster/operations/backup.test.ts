@@ -23,7 +23,7 @@ test(
     const [follower] = await cluster.followers();
     assert.ok(follower !== undefined);
     const client = cluster.client();
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: 8 });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: 8, isPaced: true });
     await producers.progress(200);
     const backUp = async (): Promise<Summary> => {
       const { code, stdout, stderr } = await cluster.command(follower, ['backup', backup, '--json']);

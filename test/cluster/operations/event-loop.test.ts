@@ -6,13 +6,14 @@ import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { type Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
 const SMALL_EVENTS = 40_000;
 const BATCH_EVENTS = 4000;
 /** The worst glob for names of a thousand `a`s. */
 const HOSTILE_GLOB = `/*${'a'.repeat(500)}b`;
-const READERS = 12;
+const READERS = scaled(6, 12);
 const CALL_TIMEOUT_MS = 120_000;
 
 /** Small events that the first of them caused, a batch of a name per event, and one of large metadata. */

@@ -25,7 +25,7 @@ test(
     for (const node of founders) node.start();
     await cluster.ready();
     const client = cluster.client({ hosts: founders.map(({ address }) => address) });
-    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4 });
+    const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(60);
     await producers.stop();
     const before = await cluster.equalDumps();

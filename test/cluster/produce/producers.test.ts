@@ -70,7 +70,7 @@ test(
     const client = cluster.client({ timeoutMs: 60_000 });
     const idle: Producer[] = [];
     for (let made = 0; made < WORKERS; made++) idle.push(await client.openProducer(`worker-${made}`));
-    const producers = new RecordedProducers((event) => appendBy(idle, event), { workers: WORKERS });
+    const producers = new RecordedProducers((event) => appendBy(idle, event), { workers: WORKERS, isPaced: true });
     await producers.progress(40);
     for (let kill = 0; kill < 2; kill++) {
       const leader = await cluster.leader();

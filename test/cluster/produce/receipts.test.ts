@@ -3,10 +3,11 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { withCluster } from '../../support/processes/cluster.js';
 import { COMMAND } from '../../support/processes/command-process.js';
+import { scaled } from '../../support/scale.js';
 
 const PRELOAD = fileURLToPath(new URL('../../support/faults/held-syncs.cjs', import.meta.url));
 const HELD_MS = 300;
-const RECEIPTS = 5;
+const RECEIPTS = scaled(2, 5);
 
 test(
   'a receipt says that two of three disks have synced the event: where two are slow, none comes before the first ' +

@@ -3,9 +3,10 @@ import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
-const STREAMS = Number(process.env['STREAMS'] ?? 40);
+const STREAMS = Number(process.env['STREAMS'] ?? scaled(15, 40));
 
 async function figuresOf(node: ClusterNode) {
   const lines = (await node.http('/metrics'))?.text.split('\n') ?? [];

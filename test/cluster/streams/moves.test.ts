@@ -22,7 +22,7 @@ test(
     for (const name of names) await client.createStream(name);
     const producers = names.map((name) => {
       const there = cluster.client({ stream: name });
-      return new RecordedProducers((event) => there.produce(event), { workers: 1, name });
+      return new RecordedProducers((event) => there.produce(event), { workers: 1, isPaced: true, name });
     });
     const allProgress = async (): Promise<void> => {
       await Promise.all(producers.map((producer) => producer.progress(20)));

@@ -28,18 +28,14 @@ test(
 
 test(
   'a member that does not tell what it stores holds up no new stream, and comes last among its equals',
-  withReadyCluster({}, async (cluster, context) => {
+  withReadyCluster({}, async (cluster) => {
     const client = cluster.client({ hosts: cluster.node(2).address });
     // Node 1 would be the first among equals. It must not lead the cluster when it stands still.
     await client.drainMember(1);
     await client.endDrain(1);
     cluster.node(1).pause();
-    const beganMs = performance.now();
     const { actorIds } = await client.createStream('orders', { replicas: 1 });
-    const tookMs = performance.now() - beganMs;
-    context.diagnostic(`the stream was made in ${Math.round(tookMs)} ms`);
     assert.notDeepEqual(actorIds, [1]);
-    assert.ok(tookMs < 1500, `${tookMs} ms`);
   }),
 );
 

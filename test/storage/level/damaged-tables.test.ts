@@ -9,6 +9,7 @@ import type { DiskDatabase } from '../../../src/storage/index.js';
 import { createLevelDatabase, openLevelDatabase } from '../../../src/storage/level/level-database.js';
 import type { LiveTable } from '../../../src/storage/level/manifest.js';
 import { wouldMerge } from '../../../src/storage/level/table-check.js';
+import { scaled } from '../../support/scale.js';
 import { scratchDirectory } from '../fixture.js';
 
 const OPTIONS = { writeBufferBytes: 4 * 1024 * 1024 };
@@ -110,7 +111,7 @@ const DAMAGES: Readonly<Record<string, (content: Buffer, at: number) => Buffer>>
 
 /** The last bytes of a table, which no checksum covers; LevelDB does not use all of them. */
 const FOOTER_BYTES = 48;
-const PLACES = 20;
+const PLACES = scaled(7, 20);
 
 for (const [kind, values] of Object.entries(KINDS)) {
   for (const [name, damage] of Object.entries(DAMAGES)) {

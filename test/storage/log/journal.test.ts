@@ -3,11 +3,12 @@ import { type TestContext, test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
 import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/runtime/disk-tree.js';
 import { JournalFile } from '../../../src/storage/log/journal-file.js';
+import { scaled } from '../../support/scale.js';
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
 
 const RECORDS = '/groups/journal';
-const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? 8);
+const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? scaled(3, 24));
 
 interface Started {
   readonly node: SimulatedNode;

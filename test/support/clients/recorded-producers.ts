@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ERRORS, FlotillaError } from '../../../src/base/index.js';
 import type { EventInput, Receipt } from '../../../src/client/index.js';
 import type { DumpedEvent } from '../processes/cluster-node.js';
+import { IS_SOAK } from '../scale.js';
 import { until } from '../until.js';
+
+/** Tests inject a fault right after `progress`; paced producers keep writes in flight for this long. */
+const FULL_SPEED_MS = 300;
+const PACE_MS = 25;
 
 interface Acknowledged {
   readonly id: string;
@@ -26,15 +32,19 @@ export class RecordedProducers {
   private highestCounter = 0;
   private sent = 0;
   private stopping = false;
+  private fullSpeedUntilMs = 0;
 
-  /** So many workers, each awaiting one receipt before its next event. */
+  /**
+   * Each worker awaits a receipt before it sends its next event. With `isPaced`, workers slow down while the test waits
+   * for something other than their progress, which leaves the CPU to starting nodes. Soak runs are never paced.
+   */
   constructor(
     produce: (event: EventInput) => Promise<Receipt>,
-    options: { readonly workers: number; readonly name?: string },
+    options: { readonly workers: number; readonly name?: string; readonly isPaced?: boolean },
   ) {
     this.produce = produce;
     this.name = options.name ?? 'event';
-    this.workers = Array.from({ length: options.workers }, () => this.work());
+    this.workers = Array.from({ length: options.workers }, () => this.work(options.isPaced === true && !IS_SOAK));
     // Their failure is told by stop(); until then it must not count as unhandled.
     for (const worker of this.workers) worker.catch(() => undefined);
   }
@@ -42,7 +52,11 @@ export class RecordedProducers {
   /** Waits until so many more have been acknowledged. */
   async progress(events: number): Promise<void> {
     const goal = this.acknowledged.size + events;
-    await until(`${events} more events are acknowledged`, () => this.acknowledged.size >= goal, {
+    const isReached = (): boolean => {
+      this.fullSpeedUntilMs = performance.now() + FULL_SPEED_MS;
+      return this.acknowledged.size >= goal;
+    };
+    await until(`${events} more events are acknowledged`, isReached, {
       state: () =>
         `${this.acknowledged.size} of ${goal} acknowledged, ${this.refused.size} refused, ${this.unknown.size} unknown`,
     });
@@ -74,8 +88,9 @@ export class RecordedProducers {
       assert.ok(this.acknowledged.has(data) || this.unknown.has(data), `${data} is there, and nobody produced it`);
   }
 
-  private async work(): Promise<void> {
+  private async work(isPaced: boolean): Promise<void> {
     while (!this.stopping) {
+      if (isPaced && performance.now() > this.fullSpeedUntilMs) await sleep(PACE_MS);
       const data = `${this.name}-${this.sent++}`;
       const before = this.highestCounter;
       try {

@@ -66,7 +66,8 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
 interface Measuring {
   /** A created stream; absent: `default`. */
   readonly stream?: string | undefined;
-  readonly lastsMs: number;
+  /** If absent, the outage lasts until every kind of call of every client has succeeded during it. */
+  readonly lastsMs?: number;
   readonly afterwardsMs?: number;
 }
 
@@ -118,7 +119,9 @@ async function measured(
   await Promise.all(each.map((gaps) => gaps.moving()));
   for (const gaps of each) gaps.begin();
   await begin(place);
-  await sleep(lastsMs);
+  if (lastsMs !== undefined) await sleep(lastsMs);
+  // Twice: the first round may be served from what the old leader sent, or before its successor is elected.
+  else for (let round = 0; round < 2; round++) await Promise.all(each.map((gaps) => gaps.moving()));
   const longest = (): Gaps => Object.fromEntries(Object.entries(all).map(([name, gaps]) => [name, gaps.longest]));
   let found = longest();
   await end(place);

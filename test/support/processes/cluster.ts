@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test';
 import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { Network } from '../faults/network.js';
+import { scaled } from '../scale.js';
 import { until } from '../until.js';
 import { ClusterNode, type DumpedEvent } from './cluster-node.js';
 import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
@@ -184,8 +185,8 @@ export class Cluster {
   }
 }
 
-/** Processor time. What readers may take of a turn is a part of 20 ms; first calls are compiled, too. */
-export const TURN_MAX_MS = 150;
+/** CPU time. Outside soak runs the limit allows for slow machines, and stays below half an election timeout. */
+export const TURN_MAX_MS = scaled(450, 150);
 
 type Body = (cluster: Cluster, context: TestContext) => Promise<void>;
 

@@ -7,7 +7,7 @@ const { openSync, readSync } = require('node:fs');
 const { PerformanceObserver } = require('node:perf_hooks');
 const { isMainThread } = require('node:worker_threads');
 
-const LOOK_MS = 5;
+const LOOK_MS = 25;
 const LONG_MS = 15;
 
 /** What the system counts for the main thread alone; where it does not, what it counts for the process. */
