@@ -1,37 +1,8 @@
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
+import { createRequire } from 'node:module';
 import { isIP } from 'node:net';
-import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
-import {
-  AlgorithmIdentifier,
-  AttributeTypeAndValue,
-  AttributeValue,
-  AuthorityKeyIdentifier,
-  BasicConstraints,
-  Certificate,
-  ExtendedKeyUsage,
-  Extension,
-  Extensions,
-  GeneralName,
-  id_ce_authorityKeyIdentifier,
-  id_ce_basicConstraints,
-  id_ce_extKeyUsage,
-  id_ce_keyUsage,
-  id_ce_subjectAltName,
-  id_ce_subjectKeyIdentifier,
-  id_kp_clientAuth,
-  id_kp_serverAuth,
-  KeyIdentifier,
-  KeyUsage,
-  KeyUsageFlags,
-  Name,
-  RelativeDistinguishedName,
-  SubjectAlternativeName,
-  SubjectKeyIdentifier,
-  SubjectPublicKeyInfo,
-  TBSCertificate,
-  Validity,
-  Version,
-} from '@peculiar/asn1-x509';
+import type * as Asn1 from '@peculiar/asn1-schema';
+import type * as X509 from '@peculiar/asn1-x509';
 import { AUTHORITY_NAME, type Identity, NODE_NAME } from '../rpc/index.js';
 
 const COMMON_NAME = '2.5.4.3';
@@ -55,6 +26,7 @@ export class CertificateAuthority {
 
   constructor(key: KeyObject) {
     this.key = key;
+    const { x509 } = libraries();
     const publicKey = createPublicKey(key);
     this.certificate = this.issue({
       publicKey,
@@ -63,17 +35,22 @@ export class CertificateAuthority {
       notBefore: AUTHORITY_BEGIN,
       notAfter: AUTHORITY_END,
       extensions: [
-        extension(id_ce_basicConstraints, new BasicConstraints({ cA: true, pathLenConstraint: 0 }), true),
-        extension(id_ce_keyUsage, new KeyUsage(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign), true),
+        extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true, pathLenConstraint: 0 }), true),
+        extension(
+          x509.id_ce_keyUsage,
+          new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign),
+          true,
+        ),
       ],
     });
   }
 
   /** Makes a process of this cluster an identity, with a new key. `hosts`: by which names and IPs it is dialled. */
   identify(name: string, hosts: readonly string[], now = new Date()): Identity {
+    const { x509 } = libraries();
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
     const names = [...new Set([NODE_NAME, ...hosts])].map((host) =>
-      isIP(host) === 0 ? new GeneralName({ dNSName: host }) : new GeneralName({ iPAddress: host }),
+      isIP(host) === 0 ? new x509.GeneralName({ dNSName: host }) : new x509.GeneralName({ iPAddress: host }),
     );
     const certificate = this.issue({
       publicKey,
@@ -82,10 +59,10 @@ export class CertificateAuthority {
       notBefore: new Date(now.getTime() - AHEAD_MS),
       notAfter: new Date(now.getTime() + NODE_DAYS * DAY_MS),
       extensions: [
-        extension(id_ce_basicConstraints, new BasicConstraints({ cA: false }), true),
-        extension(id_ce_keyUsage, new KeyUsage(KeyUsageFlags.digitalSignature), true),
-        extension(id_ce_extKeyUsage, new ExtendedKeyUsage([id_kp_serverAuth, id_kp_clientAuth])),
-        extension(id_ce_subjectAltName, new SubjectAlternativeName(names)),
+        extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: false }), true),
+        extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.digitalSignature), true),
+        extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage([x509.id_kp_serverAuth, x509.id_kp_clientAuth])),
+        extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(names)),
       ],
     });
     return { certificate, key: String(privateKey.export({ type: 'pkcs8', format: 'pem' })) };
@@ -103,45 +80,56 @@ export class CertificateAuthority {
     readonly serialNumber: Uint8Array;
     readonly notBefore: Date;
     readonly notAfter: Date;
-    readonly extensions: readonly Extension[];
+    readonly extensions: readonly X509.Extension[];
   }): string {
+    const { asn1, x509 } = libraries();
     const { publicKey, name, notBefore, notAfter, extensions } = asked;
-    const algorithm = new AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
-    const authority = new KeyIdentifier(keyIdentifier(createPublicKey(this.key)));
+    const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
+    const authority = new x509.KeyIdentifier(keyIdentifier(createPublicKey(this.key)));
     const serialNumber = Uint8Array.from(asked.serialNumber);
     // A number above zero: RFC 5280, section 4.1.2.2.
     serialNumber[0] = ((serialNumber[0] ?? 0) & 0x3f) | 0x40;
-    const content = new TBSCertificate({
-      version: Version.v3,
+    const content = new x509.TBSCertificate({
+      version: x509.Version.v3,
       serialNumber: serialNumber.buffer,
       signature: algorithm,
       issuer: nameOf(this.name),
-      validity: new Validity({ notBefore, notAfter }),
+      validity: new x509.Validity({ notBefore, notAfter }),
       subject: nameOf(name),
-      subjectPublicKeyInfo: AsnConvert.parse(spkiOf(publicKey), SubjectPublicKeyInfo),
-      extensions: new Extensions([
+      subjectPublicKeyInfo: asn1.AsnConvert.parse(spkiOf(publicKey), x509.SubjectPublicKeyInfo),
+      extensions: new x509.Extensions([
         ...extensions,
-        extension(id_ce_subjectKeyIdentifier, new SubjectKeyIdentifier(keyIdentifier(publicKey))),
-        extension(id_ce_authorityKeyIdentifier, new AuthorityKeyIdentifier({ keyIdentifier: authority })),
+        extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyIdentifier(publicKey))),
+        extension(x509.id_ce_authorityKeyIdentifier, new x509.AuthorityKeyIdentifier({ keyIdentifier: authority })),
       ]),
     });
-    const signature = sign('sha256', Buffer.from(AsnConvert.serialize(content)), this.key);
-    const certificate = new Certificate({
+    const signature = sign('sha256', Buffer.from(asn1.AsnConvert.serialize(content)), this.key);
+    const certificate = new x509.Certificate({
       tbsCertificate: content,
       signatureAlgorithm: algorithm,
       signatureValue: Uint8Array.from(signature).buffer,
     });
-    return pemOf(AsnConvert.serialize(certificate));
+    return pemOf(asn1.AsnConvert.serialize(certificate));
   }
 }
 
-function nameOf(commonName: string): Name {
-  const value = new AttributeValue({ utf8String: commonName });
-  return new Name([new RelativeDistinguishedName([new AttributeTypeAndValue({ type: COMMON_NAME, value })])]);
+/** Loaded on first use, so that a node without a cluster key starts faster. */
+function libraries(): { readonly asn1: typeof Asn1; readonly x509: typeof X509 } {
+  const load = createRequire(import.meta.url);
+  return { asn1: load('@peculiar/asn1-schema'), x509: load('@peculiar/asn1-x509') };
 }
 
-function extension(extnID: string, value: object, critical = false): Extension {
-  return new Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
+function nameOf(commonName: string): X509.Name {
+  const { x509 } = libraries();
+  const value = new x509.AttributeValue({ utf8String: commonName });
+  return new x509.Name([
+    new x509.RelativeDistinguishedName([new x509.AttributeTypeAndValue({ type: COMMON_NAME, value })]),
+  ]);
+}
+
+function extension(extnID: string, value: object, critical = false): X509.Extension {
+  const { asn1, x509 } = libraries();
+  return new x509.Extension({ extnID, critical, extnValue: new asn1.OctetString(asn1.AsnConvert.serialize(value)) });
 }
 
 function spkiOf(publicKey: KeyObject): Buffer {

@@ -1,4 +1,5 @@
-import jwt from 'jsonwebtoken';
+import { createRequire } from 'node:module';
+import type Jwt from 'jsonwebtoken';
 import { FlotillaError } from '../base/index.js';
 import type { ClusterKey } from './cluster-key.js';
 
@@ -10,6 +11,8 @@ const ALGORITHM = 'HS256';
  * cluster's key can, and nobody else: there is no public key to hand out.
  */
 export class TokenKeys {
+  /** Loaded here, so that a node without a cluster key starts faster. */
+  private readonly jwt: typeof Jwt = createRequire(import.meta.url)('jsonwebtoken');
   private readonly newest: Buffer;
   private readonly all: readonly Buffer[];
 
@@ -22,7 +25,7 @@ export class TokenKeys {
   /** `expiresMs`: UTC milliseconds; it is good until the second before that has ended. */
   sign(claims: Readonly<Record<string, unknown>>, expiresMs: number): string {
     const payload = { ...claims, exp: Math.floor(expiresMs / 1000) };
-    return jwt.sign(payload, this.newest, { algorithm: ALGORITHM, noTimestamp: true });
+    return this.jwt.sign(payload, this.newest, { algorithm: ALGORITHM, noTimestamp: true });
   }
 
   /** What was signed, with `exp`, its end in seconds. Throws UNAUTHENTICATED. */
@@ -31,9 +34,9 @@ export class TokenKeys {
     for (const key of this.all) {
       try {
         // Whatever a node has signed is what it was asked to sign.
-        return jwt.verify(token, key, { algorithms: [ALGORITHM] }) as Claims & { readonly exp: number };
+        return this.jwt.verify(token, key, { algorithms: [ALGORITHM] }) as Claims & { readonly exp: number };
       } catch (cause) {
-        if (cause instanceof jwt.TokenExpiredError)
+        if (cause instanceof this.jwt.TokenExpiredError)
           throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token has expired: get another one', {
             cause,
           });

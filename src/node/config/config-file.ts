@@ -1,7 +1,8 @@
-import { isMap, isScalar, LineCounter, type Pair, parseDocument } from 'yaml';
+import type { Document, Pair } from 'yaml';
 import { LIMITS, messageOf } from '../../base/index.js';
 import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
 import type { SourceReading, Written } from './server-config.js';
+import { yaml } from './yaml-library.js';
 
 /** Reads a configuration file; `read` gives its text or throws. */
 export function settingsOfFile(path: string, read: (path: string) => string): SourceReading {
@@ -24,6 +25,7 @@ export function settingsOfFile(path: string, read: (path: string) => string): So
 }
 
 function settingsOfYaml(path: string, text: string): SourceReading {
+  const { isMap, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   const at = (offset: number | undefined): string =>
     offset === undefined ? path : `${path}, line ${lines.linePos(offset).line}`;
@@ -52,12 +54,12 @@ function settingsOfYaml(path: string, text: string): SourceReading {
 }
 
 function keyOf({ key }: Pair): { key: string; offset: number | undefined } {
-  if (!isScalar(key)) return { key: String(key), offset: undefined };
+  if (!yaml().isScalar(key)) return { key: String(key), offset: undefined };
   return { key: String(key.value), offset: key.range?.[0] };
 }
 
 /** The JavaScript value of a node. Aliases are resolved a few times at most: nested ones can stand for gigabytes. */
-function plain(node: unknown, document: ReturnType<typeof parseDocument>): unknown {
+function plain(node: unknown, document: Document): unknown {
   if (node !== null && typeof node === 'object' && 'toJS' in node && typeof node.toJS === 'function') {
     return node.toJS(document, { maxAliasCount: LIMITS.configFileAliases });
   }

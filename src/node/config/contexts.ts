@@ -1,5 +1,6 @@
-import { isMap, LineCounter, parseDocument } from 'yaml';
+import type { Document } from 'yaml';
 import { LIMITS } from '../../base/index.js';
+import { yaml } from './yaml-library.js';
 
 /** Options of the client commands that a context may give, by their long names. */
 export const CONTEXT_OPTIONS = ['host', 'port', 'stream', 'api-key', 'token', 'ca', 'cluster-key'] as const;
@@ -38,7 +39,8 @@ export function withCurrentContext(text: string, name: string): string {
 
 const ALIASES = { maxAliasCount: LIMITS.configFileAliases };
 
-function documentOf(text: string): ReturnType<typeof parseDocument> {
+function documentOf(text: string): Document {
+  const { isMap, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const [problem] = [...document.errors, ...document.warnings];
