@@ -108,6 +108,7 @@ async function bundleClient(root, made) {
     import(packageFile(root, 'esbuild/lib/main.js')),
     import(packageFile(root, 'dts-bundle-generator/dist/bundle-generator.js')),
   ]);
+  await cacheTypeUsage(root);
   const [types] = generateDtsBundle(
     [{ filePath: join(made, 'src/client/index.d.ts'), output: { noBanner: true, exportReferencedTypes: false } }],
     { preferredConfigPath: join(root, 'tsconfig.build.json') },
@@ -129,6 +130,23 @@ async function bundleClient(root, made) {
     // Of the server's modules, which are looked at and left out.
     logOverride: { 'empty-import-meta': 'silent' },
   });
+}
+
+/**
+ * dts-bundle-generator searches its graph of types once for each pair of a declaration and an export, which would
+ * double the build time. This replacement gives the same answers with one search per declaration.
+ */
+async function cacheTypeUsage(root) {
+  const { TypesUsageEvaluator } = await import(packageFile(root, 'dts-bundle-generator/dist/types-usage-evaluator.js'));
+  const usersBySymbol = new WeakMap();
+  TypesUsageEvaluator.prototype.isSymbolUsedBySymbol = function (symbol, by) {
+    if (!usersBySymbol.has(symbol)) {
+      const users = new Set([this.getActualSymbol(symbol)]);
+      for (const user of users) for (const next of this.nodesParentsMap.get(user) ?? []) users.add(next);
+      usersBySymbol.set(symbol, users);
+    }
+    return usersBySymbol.get(symbol).has(this.getActualSymbol(by));
+  };
 }
 
 /**

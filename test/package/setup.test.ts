@@ -41,6 +41,7 @@ mkdirSync('node_modules/esbuild/lib', { recursive: true });
 writeFileSync('node_modules/esbuild/lib/main.js', readFileSync('bundler.cjs'));
 mkdirSync('node_modules/dts-bundle-generator/dist', { recursive: true });
 writeFileSync('node_modules/dts-bundle-generator/dist/bundle-generator.js', readFileSync('types.cjs'));
+writeFileSync('node_modules/dts-bundle-generator/dist/types-usage-evaluator.js', readFileSync('types.cjs'));
 writeFileSync('node_modules/.package-lock.json', JSON.stringify({ packages: Object.fromEntries(installed) }));
 `;
 
@@ -65,7 +66,7 @@ const { cpSync } = require('node:fs');
 exports.build = async ({ entryPoints: [entry], outdir }) => outdir && cpSync(entry, outdir + '/main.js');
 `;
 
-const TYPES = "exports.generateDtsBundle = () => [''];";
+const TYPES = "exports.generateDtsBundle = () => ['']; exports.TypesUsageEvaluator = class {};";
 
 test('a fresh checkout is installed, built and executable; the next start has nothing to do', async (context) => {
   const checkout = new Checkout(context);
