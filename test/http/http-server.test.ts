@@ -253,7 +253,7 @@ describe('HTTP server', () => {
     await assert.rejects(server.listen('127.0.0.7', 0), /127\.0\.0\.7.*--host/);
   });
 
-  it('close waits for nobody who keeps a connection open', async (context) => {
+  it('close waits for nobody who keeps a connection open', { timeout: 60_000 }, async () => {
     const port = await start();
     const idle = connect(port, '127.0.0.1');
     await once(idle, 'connect');
@@ -263,11 +263,8 @@ describe('HTTP server', () => {
     const closed = Promise.all([once(idle, 'close'), once(slow, 'close')]);
     idle.resume();
     slow.resume();
-    context.mock.timers.enable({ apis: ['setTimeout'] });
-    const closing = open[0]?.close();
-    context.mock.timers.tick(500);
-    context.mock.timers.reset();
-    await closing;
+    // Neither client ever ends its connection.
+    await open[0]?.close();
     await closed;
     await assert.rejects(get(port, '/livez'));
   });

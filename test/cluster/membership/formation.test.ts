@@ -119,10 +119,10 @@ test(
         reason.endsWith(`flotilla cluster form --without ${three.address}`),
       ),
     );
-    const other = await form(one, 'elsewhere:1');
+    const other = await form(one, '127.0.0.1:1');
     assert.match(
       other.stderr,
-      new RegExp(`elsewhere:1 is not waited for; nothing was changed: waited for is ${three.address} \\(INVALID`),
+      new RegExp(`127.0.0.1:1 is not waited for; nothing was changed: waited for is ${three.address} \\(INVALID`),
     );
     const formed = await form(one, three.address);
     assert.deepEqual([formed.code, formed.stdout], [0, 'the cluster has formed; voters: 1, 2\n'], formed.stderr);
