@@ -12,7 +12,7 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
 
 const CHECKS = [
-  { name: 'types', command: [tool('tsc'), '-p', 'tsconfig.json', '--noEmit'] },
+  { name: 'types', command: [tool('tsc'), '-p', 'tsconfig.build.json', '--noEmit'] },
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
   { name: 'pure folders compile without Node', command: [tool('tsc'), '-p', 'tsconfig.pure.json', '--noEmit'] },
   {

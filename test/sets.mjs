@@ -51,12 +51,16 @@ export const LONG = [
   'test/cluster/membership/upgrade.test.ts',
   'test/cluster/operations/watchdog.test.ts',
   'test/cluster/consume/webhooks.test.ts',
+  'test/cluster/compat/node-surface.test.ts',
+  'test/cluster/compat/released-clients.test.ts',
+  'test/cluster/compat/rolling-upgrade.test.ts',
   'test/group-zero/random.test.ts',
   'test/group-zero/stream-histories.test.ts',
   'test/offline/force-new-cluster.test.ts',
   'test/package/anywhere.test.ts',
   'test/package/client.test.ts',
   'test/package/guides.test.ts',
+  'test/package/install.test.ts',
   'test/package/python.test.ts',
   'test/sim/coverage.test.ts',
   'test/sim/planted-bugs.test.ts',
@@ -82,6 +86,7 @@ export const SLOW = [
   'test/client/released.test.ts',
   'test/client/silent-hosts.test.ts',
   'test/cluster/',
+  'test/compat/',
   'test/contract/',
   'test/group-zero/absence.test.ts',
   'test/group-zero/random.test.ts',
@@ -129,6 +134,8 @@ export const SLOW = [
 
 /** The slowest files. Each gets its own process and starts early, so that no core is idle at the end of a run. */
 export const FIRST = [
+  'test/cluster/compat/rolling-upgrade.test.ts',
+  'test/package/install.test.ts',
   'test/sim/coverage.test.ts',
   'test/package/anywhere.test.ts',
   'test/sim/planted-bugs.test.ts',

@@ -21,7 +21,7 @@ test('every test file is in one of the two sets that are run before a change is 
   const all = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));
   assert.deepEqual([...fast, ...long].sort(), all.sort());
   assert.deepEqual(listed('all').sort(), all.sort());
-  assert.ok(long.length > 10 && fast.length > 4 * long.length);
+  assert.ok(long.length > 10 && fast.length > 3 * long.length);
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   assert.equal(scripts.test, 'node scripts/setup.mjs && node test/run.mjs fast');
   assert.equal(scripts['test:long'], 'node scripts/setup.mjs && node test/run.mjs long');

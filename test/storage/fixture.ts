@@ -1,5 +1,4 @@
 import { cp, mkdtemp, readdir, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import {
@@ -34,6 +33,7 @@ import {
   sealRecord,
   tailAfter,
 } from '../../src/wire/index.js';
+import { scratchRoot } from '../support/scratch-root.js';
 
 export const GROUP: GroupId = groupId(1);
 export const INCARNATION = '0123456789abcdef0123456789abcdef';
@@ -55,7 +55,7 @@ export function membershipOf(...actors: number[]): Membership {
 
 /** A directory of its own for one test, removed afterwards. */
 export async function scratchDirectory(t: TestContext): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'flotilla-storage-'));
+  const path = await mkdtemp(join(scratchRoot(), 'flotilla-storage-'));
   // What was opened in it may still be closing, and making files: removing is tried again then.
   afterwards(t, () => rm(path, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 }));
   return path;

@@ -1,0 +1,22 @@
+import { accessSync, constants, statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { IS_SOAK } from './scale.js';
+
+const IN_MEMORY = '/dev/shm';
+/** Containers often have only 64 MiB there. */
+const FREE_BYTES_MIN = 4 * 2 ** 30;
+
+/**
+ * The parent folder for data of storage tests: a file system in memory if one is available, because they otherwise
+ * spend half of their time in fsync. Soak runs use the disk, as do the nodes of cluster tests.
+ */
+export function scratchRoot(): string {
+  if (IS_SOAK) return tmpdir();
+  try {
+    accessSync(IN_MEMORY, constants.W_OK);
+    const { bavail, bsize } = statfsSync(IN_MEMORY);
+    return bavail * bsize >= FREE_BYTES_MIN ? IN_MEMORY : tmpdir();
+  } catch {
+    return tmpdir();
+  }
+}
