@@ -33,7 +33,7 @@ p { white-space: pre-line; margin: .3rem 0 }
 td { border-top: 1px solid #8886; padding: .4rem .8rem .4rem 0; vertical-align: top }
 </style>
 <h1>Flotilla over gRPC</h1>
-<p>Made from the files in proto/ by npm run docs.</p>
+<p>Generated from the files in proto/ by npm run docs.</p>
 `;
 
 export function protocolDocs(): string {

@@ -74,7 +74,7 @@ const TRANSFER_HELP = `Examples:
   $ flotilla cluster transfer 2`;
 
 function transferCommand(): Command {
-  const command = clientCommand('transfer', 'transfer leadership to another cluster member', TRANSFER_HELP).argument(
+  const command = clientCommand('transfer', 'transfer leadership of the default stream', TRANSFER_HELP).argument(
     '[actor]',
     'actor id of the new leader (default: the most up-to-date member)',
   );

@@ -19,7 +19,7 @@ async function prepare(cluster: Cluster, context: TestContext) {
   const blocks = blocksOf('guides/other-languages.md', cluster.node(1));
   const enter = async (line = ''): Promise<string> =>
     (await run('/bin/sh', ['-c', line.replace('python3', PYTHON)], { cwd: folder })).stdout;
-  await enter(blocks[0]?.text.split('\n').find((line) => line.includes('protoc')));
+  await enter(blocks.flatMap(({ text }) => text.split('\n')).find((line) => line.includes('grpc_tools.protoc')));
   for (const { language, file, text } of blocks) if (language === 'python') writeFileSync(join(folder, file), text);
   return { folder, blocks, enter };
 }
@@ -28,7 +28,7 @@ test(
   'the program of docs/guides/other-languages.md appends, reads and is a member of a group',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const { blocks, enter } = await prepare(cluster, context);
-    const [command, ...lines] = blocks[2]?.text.split('\n') ?? [];
+    const [command, ...lines] = blocks.find(({ language }) => language === 'console')?.text.split('\n') ?? [];
     assert.equal(await enter(command?.replace('$ ', '')), lines.join('\n'));
   }),
 );
