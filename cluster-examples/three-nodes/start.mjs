@@ -28,10 +28,9 @@ const SAME_SIGNAL_MS = 500;
 
 const HELP = `Starts a three-node Flotilla cluster on this machine; Ctrl-C stops it.
 
-  --data-dir DIR    where the nodes keep their data and logs (default: .flotilla in the checkout)
-  --port-base PORT  the first of three neighbouring ports (default 3000); HTTP is ${HTTP_OFFSET} above each;
-                    the data belongs to its ports: others need another --data-dir
-  --help            this text
+  --data-dir DIR    directory for data and logs (default: .flotilla in the repository)
+  --port-base PORT  first of three consecutive gRPC ports (default: 3000); HTTP ports are ${HTTP_OFFSET} higher
+  --help            show this help
 `;
 
 /** Resolves when all three nodes have ended; the exit code says whether that was asked for. */

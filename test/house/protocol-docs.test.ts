@@ -7,7 +7,7 @@ test('docs/protocol.html says what the files in proto/ say (npm run docs writes 
   const page = readFileSync(PROTOCOL_DOCS, 'utf8');
   assert.equal(page, protocolDocs());
   for (const [, name = ''] of page.matchAll(/href="#([^"]+)"/g)) assert.ok(page.includes(`id="${name}"`), name);
-  assert.match(page, /Appends one batch, whole or not at all\./);
+  assert.match(page, /Appends one batch atomically\./);
 });
 
 test('every file of the protocol names its package for Go', () => {

@@ -13,6 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
+import { freeNeighbours } from '../../support/processes/free-ports.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../../..', import.meta.url)));
 const SCRIPT = join(ROOT, 'cluster-examples/three-nodes/start.mjs');
@@ -32,7 +33,7 @@ after(async () => {
 });
 
 test('the example starts, takes events in, gives them out at every node, stops, and finds them again', async () => {
-  const portBase = await freePortBase();
+  const portBase = await freeNeighbours(3);
   const dataDir = join(folder, 'kept');
   const first = await Example.start(portBase, dataDir);
   for (const port of [portBase, portBase + 1, portBase + 2])
@@ -59,7 +60,7 @@ test('the example starts, takes events in, gives them out at every node, stops, 
 });
 
 test('no node outlives a launcher that is killed', async () => {
-  const example = await Example.start(await freePortBase(), join(folder, 'killed'));
+  const example = await Example.start(await freeNeighbours(3), join(folder, 'killed'));
   assert.equal(example.nodePids().length, 3);
   example.process.kill('SIGKILL');
   await example.ended();
@@ -67,7 +68,7 @@ test('no node outlives a launcher that is killed', async () => {
 });
 
 test('a killed node is reported, with the command that brings it back; the others go on', async () => {
-  const portBase = await freePortBase();
+  const portBase = await freeNeighbours(3);
   const example = await Example.start(portBase, join(folder, 'one-lost'));
   process.kill(example.nodePid(2), 'SIGKILL');
   await example.says(/Node 2 ended, by SIGKILL[\s\S]*other two go on[\s\S]*npx flotilla serve .* --actor-id 2 /);
@@ -81,7 +82,7 @@ test('a killed node is reported, with the command that brings it back; the other
 });
 
 test('a taken port is named before anything starts', async () => {
-  const portBase = await freePortBase();
+  const portBase = await freeNeighbours(3);
   const server = createServer().listen(portBase + 1, '127.0.0.1');
   await once(server, 'listening');
   const example = new Example(portBase, join(folder, 'taken'));
@@ -164,24 +165,4 @@ function isRunning(pid: number): boolean {
   } catch {
     return false;
   }
-}
-
-/** Three free neighbours whose HTTP ports are free too, outside the range that the system hands out. */
-async function freePortBase(): Promise<number> {
-  for (let base = 20_000 + (process.pid % 1000) * 10; base < 31_000; base += 10) {
-    const ports = [0, 1, 2].flatMap((offset) => [base + offset, base + offset + 1000]);
-    if ((await Promise.all(ports.map(isFree))).every(Boolean)) return base;
-  }
-  throw new Error('no free ports');
-}
-
-async function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  const listening = new Promise<boolean>((done) =>
-    server.once('listening', () => done(true)).once('error', () => done(false)),
-  );
-  server.listen(port, '127.0.0.1');
-  const free = await listening;
-  if (free) await new Promise((done) => server.close(done));
-  return free;
 }
