@@ -3,8 +3,7 @@
 // million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
 // on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a
 // second, latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a
-// line. It waits until the nodes have indexed the log, which takes them some minutes on two cores.
-import { setTimeout as sleep } from 'node:timers/promises';
+// line.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print, quantile } from './slices.mjs';
@@ -17,8 +16,6 @@ const IN_FLIGHT = [1, 16, 64];
 const SLICE_MS = 1000;
 /** These are not counted: V8 takes some thousand entries of the log to compile what deals with them. */
 const WARM_UP_ROUNDS = 8;
-/** Nodes that take no more of the processors in five seconds have nothing to do. */
-const IDLE_US = 400_000;
 const data = Buffer.alloc(128, 65);
 
 async function fill(client) {
@@ -36,15 +33,6 @@ async function fill(client) {
     }),
   );
   print({ events: sent, namespaces: NAMESPACES, fillSeconds: Math.round((performance.now() - startMs) / 1000) });
-}
-
-/** Waits until the nodes have made their indexes, which would take the processors from both kinds of appends. */
-async function indexed(children) {
-  const startMs = performance.now();
-  // A thread that ends takes its time with it: the sum falls then.
-  for (let beforeUs = 0; Math.abs(processorTimeUs(children) - beforeUs) > IDLE_US; await sleep(5000))
-    beforeUs = processorTimeUs(children);
-  print({ indexSeconds: Math.round((performance.now() - startMs) / 1000) });
 }
 
 let used = 0;
@@ -96,13 +84,9 @@ const cluster = await startCluster({ portBase: 7900 });
 try {
   const client = new FlotillaClient({ hosts: cluster.hosts, timeoutMs: 600_000 });
   await fill(client);
-  await indexed(cluster.children);
-  // The first conditional append reads what no index covers yet.
   const firstMs = performance.now();
   await client.append([{ namespace: '/users/first', data }], { expectNone: '/users/first' });
   print({ firstConditionalMs: Math.round(performance.now() - firstMs) });
-  // And has the leader join the filters of its segments.
-  await indexed(cluster.children);
   for (const inFlight of IN_FLIGHT) await compare(client, cluster.children, inFlight);
   await client.close();
 } finally {

@@ -3,14 +3,12 @@
 // namespace, and all namespaces within each batch. Then the whole stream and one of the namespaces are read in turn,
 // decoded in the client; the first round of each is printed on its own, because it opens what has never been read. One
 // JSON object a line; `ratio` is of the medians, `cpuRatio` that of the processor time of node and client.
-// BENCH_UNINDEXED=1 measures before all sealed segments have their index, too.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, readFileSync } from 'node:fs';
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { untilReady } from './cluster.mjs';
@@ -66,31 +64,11 @@ async function produce(client, namespaceOf) {
   return { events: batches * BATCH_EVENTS, producedPerSecond: Math.round((batches * BATCH_EVENTS) / seconds) };
 }
 
-/** The segments' folders, and what is in them. */
-async function segments(directory) {
-  const path = join(directory, 'node-1', 'groups', '1', 'segments');
-  const found = [];
-  for (const name of await readdir(path))
-    found.push({ path: join(path, name), files: await readdir(join(path, name)) });
-  return found;
-}
-
-async function untilIndexed(directory) {
-  const start = performance.now();
-  for (;;) {
-    const lacking = (await segments(directory)).filter(
-      ({ files }) => files.includes('footer') && !files.includes('namespaces'),
-    );
-    if (lacking.length === 0) return round((performance.now() - start) / 1000, 1);
-    await sleep(100);
-  }
-}
-
 async function indexBytes(directory) {
+  const path = join(directory, 'node-1', 'groups', '1', 'index');
   let bytes = 0;
-  for (const { path, files } of await segments(directory)) {
-    if (files.includes('namespaces')) bytes += (await stat(join(path, 'namespaces'))).size;
-  }
+  // A merge may delete a file meanwhile.
+  for (const name of await readdir(path)) bytes += (await stat(join(path, name)).catch(() => ({ size: 0 }))).size;
   return bytes;
 }
 
@@ -151,11 +129,8 @@ for (const [label, namespaceOf] of Object.entries(SHAPES)) {
     const client = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });
     const { events, producedPerSecond } = await produce(client, namespaceOf);
     print({ label, events, producedPerSecond, peakResidentMiB: residentMiB(child) });
-    if (process.env.BENCH_UNINDEXED === '1') await measure(client, child, `${label}, index under way`, events);
-    const indexedAfterSeconds = await untilIndexed(directory);
     print({
       label,
-      indexedAfterSeconds,
       indexMiB: Math.round((await indexBytes(directory)) / 2 ** 20),
       peakResidentMiB: residentMiB(child),
     });

@@ -68,8 +68,6 @@ export const LONG = [
   'test/storage/level/damaged-tables.test.ts',
   'test/storage/log/log-begin.test.ts',
   'test/storage/log/segment-repairs.test.ts',
-  'test/storage/namespace-index/parents.test.ts',
-  'test/storage/namespace-index/segment-namespaces.test.ts',
 ];
 
 /** Excluded from `npm run test:unit`: files that start processes or servers, sync disks often or search at random. */
@@ -123,7 +121,6 @@ export const SLOW = [
   'test/storage/log/segment-repairs.test.ts',
   'test/storage/machine-kinds.test.ts',
   'test/storage/model.test.ts',
-  'test/storage/namespace-index/',
   'test/storage/storage.test.ts',
   'test/stream/webhooks.test.ts',
   'test/stream/wrong-clocks.test.ts',

@@ -7,6 +7,7 @@ export type Place =
   | ''
   | 'lock'
   | 'groups/1'
+  | 'groups/1/index'
   | `groups/1/segments/${SegmentState}`
   | `groups/1/segments/${SegmentState}/db`;
 export type SegmentState = 'FIRST' | 'SEALED' | 'OPEN' | 'AHEAD';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FlotillaError } from '../../src/base/index.js';
@@ -47,7 +47,6 @@ export class Trial {
   private readonly options: TrialOptions;
   private readonly folder: string;
   private readonly known: readonly KnownEvent[];
-  private readonly damagedIndexes = new Map<string, Buffer>();
 
   constructor(options: TrialOptions) {
     const { one, saved, older, dataDir } = options;
@@ -64,11 +63,9 @@ export class Trial {
       const applied = one.apply(this.folder, older.path);
       if (applied !== 'damaged') return { outcome: 'no damage', note: applied };
       const damages = await this.verified();
-      for (const { file } of damages)
-        if (file.endsWith('namespaces')) this.damagedIndexes.set(file, readFileSync(file));
       const dump = await this.requireRightDump();
       await inspectNode(this.address);
-      const result = await this.started(damages);
+      const result = await this.started();
       if (result.outcome !== 'served right' && damages.length === 0)
         throw new WrongAnswer(`it ${result.outcome}, and flotilla verify calls it sound: ${result.note}`);
       const remedies = [...new Set(damages.map(({ remedy }) => remedy))].join(', ') || 'sound';
@@ -124,7 +121,7 @@ export class Trial {
     return 'whole';
   }
 
-  private async started(damages: Verification['damages']): Promise<Result> {
+  private async started(): Promise<Result> {
     let node: RunningNode;
     try {
       node = await this.start();
@@ -143,7 +140,6 @@ export class Trial {
     try {
       refusal = await this.questioned();
       await this.goesOn();
-      await this.mended(damages);
     } finally {
       await node.stop('the questions are over');
     }
@@ -155,14 +151,6 @@ export class Trial {
     return refusal === undefined
       ? { outcome: 'served right', note: '' }
       : { outcome: 'refused a range', note: `\n    ${refusal}` };
-  }
-
-  /** What no reader has met is for the scrub to find, some seconds after the start. */
-  private async mended(damages: Verification['damages']): Promise<void> {
-    for (const { file } of damages.filter((damage) => damage.file.endsWith('namespaces'))) {
-      const damaged = this.damagedIndexes.get(file);
-      await until('the scrub has come by', () => damaged === undefined || !readFileSync(file).equals(damaged));
-    }
   }
 
   private async start(): Promise<RunningNode> {

@@ -76,9 +76,12 @@ async function bundleCommand(root, made) {
   const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
   await bundle({
     // A thread is a program of its own, found beside the file that starts it.
-    entryPoints: ['cli/main.js', 'src/node/watchdog-thread.js', 'src/grpc/batch-worker.js'].map((path) =>
-      join(made, path),
-    ),
+    entryPoints: [
+      'cli/main.js',
+      'src/node/watchdog-thread.js',
+      'src/grpc/batch-worker.js',
+      'src/storage/index-files/merge-worker.js',
+    ].map((path) => join(made, path)),
     entryNames: '[name]',
     outdir: join(made, 'bin'),
     absWorkingDir: root,

@@ -64,6 +64,40 @@ export class ByteSink {
     this.end = 0;
   }
 
+  /** A view of what was written from `start` on. */
+  from(start: number): Uint8Array {
+    return new Uint8Array(this.buffer.buffer, Math.min(start, this.end), Math.max(0, this.end - start));
+  }
+
+  /** Appends the content to `target`, and clears this sink. */
+  moveTo(target: ByteSink): void {
+    target.append(this.buffer, 0, this.end);
+    this.clear();
+  }
+
+  append(source: Uint8Array, start: number, end: number): void {
+    this.reserve(end - start);
+    const { buffer } = this;
+    // Creating a view costs more than copying a few bytes.
+    if (end - start > 64) buffer.set(source.subarray(start, end), this.end);
+    else for (let at = start, to = this.end; at < end; ) buffer[to++] = source[at++] ?? 0;
+    this.end += end - start;
+  }
+
+  /** Writes one byte per character. */
+  latin1(text: string): void {
+    this.reserve(text.length);
+    const { buffer, end } = this;
+    for (let at = 0; at < text.length; at++) buffer[end + at] = text.charCodeAt(at);
+    this.end = end + text.length;
+  }
+
+  uint16(value: number): void {
+    this.reserve(2);
+    this.buffer[this.end++] = value;
+    this.buffer[this.end++] = value >>> 8;
+  }
+
   uint32(value: number): void {
     this.reserve(4);
     const { buffer, end } = this;
@@ -119,10 +153,15 @@ export class ByteSink {
 /** Reads what a {@link ByteSink} wrote. Its checksum has been verified, so reading past the end is a defect. */
 export class ByteSource {
   private readonly bytes: Uint8Array;
-  private at = 0;
+  private at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, position = 0) {
     this.bytes = bytes;
+    this.at = position;
+  }
+
+  get position(): number {
+    return this.at;
   }
 
   get atEnd(): boolean {
@@ -155,9 +194,14 @@ export class ByteSource {
   /** A view, no copy. */
   prefixed(): Uint8Array {
     const length = this.varint();
+    return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.skip(length), length);
+  }
+
+  /** Returns the position of the skipped bytes. */
+  skip(length: number): number {
     assert(this.at + length <= this.bytes.byteLength, 'what was written ends before what is read');
     this.at += length;
-    return this.bytes.subarray(this.at - length, this.at);
+    return this.at - length;
   }
 
   private byte(): number {

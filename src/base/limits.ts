@@ -1,6 +1,7 @@
 import { ACCESS_LIMITS } from './access-limits.js';
 import { CLIENT_LIMITS } from './client-limits.js';
 import { HTTP_LIMITS } from './http-limits.js';
+import { INDEX_LIMITS } from './index-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
 import { WEBHOOK_LIMITS } from './webhook-limits.js';
 
@@ -18,8 +19,6 @@ export const LIMITS = {
   /** Terms of one filter, and all of them together. */
   filterTerms: 32,
   filterBytes: 8 * KiB,
-  /** What a node keeps in memory of its namespace indexes: three bytes a namespace and segment. */
-  nameFilterBytes: 64 * MiB,
   /** Paths that a namespace is below, by which it is found. */
   indexedPaths: 16,
   /** Conditions of one append, and patterns of each. */
@@ -162,8 +161,6 @@ export const LIMITS = {
   readRecordsBytes: 48 * MiB,
   /** What one read takes of that until it is known how large the records are: so few go on at once. */
   readReservationBytes: 8 * MiB,
-  /** Readers by a glob ask the index ahead only while no more of them than this catch up. */
-  readersLookingAhead: 4,
   /** A reader that takes nothing for so long gives up the records that it holds, and reads them again. */
   readStallMs: 250,
   /** Responses that were encoded for one call and not yet taken by its connection … */
@@ -305,8 +302,6 @@ export const LIMITS = {
   snapshotBytes: 256 * MiB,
   /** … and one piece of it. */
   snapshotChunkBytes: 512 * KiB,
-  /** A namespace with at most so many bytes in a run of records is copied into the namespace index in any case. */
-  copiedNamespaceBytes: 256 * KiB,
   /** Sealed segments whose LevelDB is held open for readers, over all groups of a node. */
   openSealedSegments: 2,
   /** Groups of a node that campaign at a time: enough to share their fsyncs, too few to delay each other. */
@@ -327,8 +322,6 @@ export const LIMITS = {
   runningSpareBytes: 512 * KiB,
   /** Damages of one segment that `flotilla verify` names. */
   reportedDamages: 1000,
-  /** So much of one segment's index is searched for a glob; where more may match, the segment is read as it is. */
-  namespaceLookupBytes: 2 * MiB,
   /** A node that has set data aside looks so often whether that is still there, and which streams depend on it. */
   setAsideCheckMs: 2000,
   /** It asks so many of these streams at once for their majority. */
@@ -346,8 +339,6 @@ export const LIMITS = {
   backupFileBytes: 32 * MiB,
   /** Namespaces of records without an index that are counted at a time; for more, the records are read again. */
   talliedNamespaces: 65536,
-  /** Records behind a stream's indexes of which the parents are remembered; of others they are read again. */
-  recentParents: 32 * 1024,
   /** Events of one trace … */
   tracedEvents: 10_000,
   /** … and characters of their namespaces and types. */
@@ -372,6 +363,7 @@ export const LIMITS = {
   ...ACCESS_LIMITS,
   ...CLIENT_LIMITS,
   ...HTTP_LIMITS,
+  ...INDEX_LIMITS,
   ...TIME_LIMITS,
   ...WEBHOOK_LIMITS,
 } as const;

@@ -5,7 +5,7 @@ import { excerpt, utf8Length } from './text.js';
 
 /** Namespaces that are wanted. */
 export interface NamespaceFilter {
-  /** Every namespace that matches begins with one of these; an empty text says nothing. */
+  /** Every namespace that matches begins with one of these; an empty string says nothing. See `NAME_END`. */
   readonly prefixes: readonly string[];
   /** Where no others can match: these can. */
   readonly names?: readonly string[] | undefined;
@@ -42,10 +42,12 @@ export const DEFAULT_GLOB = '/**/*';
 /** Compiles a pattern. INVALID_ARGUMENT names `field` and the character, counted from 1, that is wrong. */
 export function compileGlob(pattern: string, field = 'glob'): Glob {
   checkText(pattern, field);
-  // Most patterns of conditions are plain names, and there is one for each append.
-  const tokens = isLiteralGlob(pattern) ? [] : parseGlob(pattern, field);
+  // Every aggregate has a plain name and a pattern for everything below it, so these two forms skip the parser.
+  const path = pattern.endsWith('/**') ? pattern.slice(0, -2) : pattern;
+  const isPlain = isLiteralGlob(path);
+  const tokens = isPlain ? (path === pattern ? [] : ANYTHING_BELOW) : parseGlob(pattern, field);
   const literals = tokens.findIndex(({ kind }) => kind !== 'literal');
-  const prefix = literals === -1 ? pattern : textOf(tokens.slice(0, literals));
+  const prefix = isPlain ? path : textOf(tokens.slice(0, literals));
   const isAnythingBelow =
     literals === tokens.length - 2 && tokens.at(-2)?.kind === 'recursive' && tokens.at(-1)?.kind === 'star';
   const everything = isAnythingBelow && (prefix === '' || prefix === '/') && !pattern.endsWith('**');
@@ -71,6 +73,8 @@ export function compileGlob(pattern: string, field = 'glob'): Glob {
     return (name) => name.startsWith(prefix) && automaton.matches(name);
   }
 }
+
+const ANYTHING_BELOW: readonly GlobToken[] = [{ kind: 'recursive' }, { kind: 'star' }];
 
 function textOf(literals: readonly GlobToken[]): string {
   return literals.map((token) => (token.kind === 'literal' ? String.fromCodePoint(token.codePoint) : '')).join('');

@@ -1,6 +1,12 @@
 import { LIMITS } from '../base/index.js';
 import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
 
+/**
+ * A prefix of a filter that ends with this character stands for one exact name. Otherwise the filter for `/a/1` and
+ * `/a/1/**` would have the single prefix `/a/1`, which also spans `/a/10`, `/a/11` and so on.
+ */
+export const NAME_END = '\0';
+
 /** Patterns of which a namespace matches one, and others of which it matches none. */
 export interface NamespaceTerms {
   /** Without any: everything but the system's. */
@@ -23,7 +29,7 @@ export function compileNamespaces(
   const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
   const prefixes = wanted.map(({ literalPrefix }) => literalPrefix);
   return {
-    prefixes: shortestOf(prefixes),
+    prefixes: shortestOf(wanted.map(({ literalPrefix, names }) => (names ? literalPrefix + NAME_END : literalPrefix))),
     names: wanted.every(({ names }) => names !== undefined) ? prefixes : undefined,
     matches: (namespace) =>
       wanted.some((filter) => filter.matches(namespace)) && !unwanted.some((filter) => filter.matches(namespace)),

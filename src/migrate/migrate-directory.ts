@@ -134,7 +134,7 @@ async function withStorage<Result>(
   action: (storage: LevelStorage) => Promise<Result>,
 ): Promise<Result> {
   const directory = { path, groupsPath: groupsPathOf(path), identity };
-  const storage = await openStorage({ directory, disk, clock: systemClock, machines: MACHINES, indexing: false });
+  const storage = await openStorage({ directory, disk, clock: systemClock, machines: MACHINES });
   try {
     return await action(storage);
   } finally {

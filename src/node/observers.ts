@@ -55,6 +55,18 @@ export function observeGroup(
 export function observeStream(metrics: Metrics, logger: Logger, group: GroupId): StreamObserver {
   return {
     removed: (events) => metrics.eventsRemoved.inc(events),
+    index: {
+      building: (remainingEvents) =>
+        logger.info(
+          { group, remainingEvents },
+          remainingEvents > 0 ? 'building the index; reads scan the remaining events' : 'the index has caught up',
+        ),
+      discarded: (reason) => {
+        metrics.indexRebuilds.inc();
+        logger.warn({ group, reason }, 'the index is corrupt; rebuilding it from the log');
+      },
+      paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
+    },
     retentionFailed: ({ code, message }) =>
       logger.warn(
         { group, code, reason: message },
@@ -135,6 +147,8 @@ function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics, meas
   for (const role of RAFT_ROLES) metrics.streams.set(role, roles.filter((each) => each === role).length);
   metrics.membersAway.set(cluster.state.members.filter(({ isAway }) => isAway).length);
   metrics.leaderlessStreams.set(all.filter(({ group }) => group.leader === undefined).length);
+  metrics.indexLagEvents.set(all.reduce((sum, { index }) => sum + index.lagEvents, 0));
+  metrics.indexMemoryBytes.set(streams.indexMemoryBytes);
   metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
   for (const each of byStream(metrics)) each.reset();
   const named = cluster.state.streams.length === 0 ? [DEFAULT] : cluster.state.streams;

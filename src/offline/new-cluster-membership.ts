@@ -43,7 +43,7 @@ export async function openFolder(
 ): Promise<LevelStorage> {
   const directory = { path, groupsPath: groupsPathOf(path), identity };
   const size = segmentBytes === undefined ? {} : { segmentBytes };
-  return await openStorage({ directory, clock: systemClock, machines: MACHINES, disk, indexing: false, ...size });
+  return await openStorage({ directory, clock: systemClock, machines: MACHINES, disk, ...size });
 }
 
 /** As the only member of its cluster. */

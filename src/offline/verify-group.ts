@@ -1,8 +1,6 @@
 import { join } from 'node:path';
 import { FlotillaError, type LogIndex, messageOf } from '../base/index.js';
-import { nodeDisk } from '../storage/level/index.js';
 import { type JournaledRecords, journaledAfter, type Marker } from '../storage/log/index.js';
-import { namespacesPath, verifyIndex } from '../storage/namespace-index/index.js';
 import {
   type ContentsSummary,
   checkpointPath,
@@ -137,7 +135,6 @@ export class GroupVerification {
       this.damages.push({ file: databasePath(directory), records: { from, to }, what, remedy });
     if (scan.damages.length > 0) return end;
     if (footer !== undefined) this.compareFooter(directory, footer, scan);
-    await this.checkIndex(directory, scan.contents.tail);
     return scan.contents.tail;
   }
 
@@ -145,15 +142,6 @@ export class GroupVerification {
     // The state that a log begins with is nowhere else.
     if (checkpoint.kind === 'damaged')
       this.damaged(checkpointPath(directory), messageOf(checkpoint.why), isFirst ? 'replace' : 'start');
-  }
-
-  private async checkIndex(directory: string, tail: LogTail): Promise<void> {
-    const file = namespacesPath(directory);
-    try {
-      await verifyIndex(nodeDisk, file, tail);
-    } catch (error) {
-      this.damaged(file, messageOf(error), 'start');
-    }
   }
 
   private checkContinuation(

@@ -234,6 +234,11 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.parts.log.indexOfCounter(counter);
   }
 
+  /** That record itself, if it is in memory. */
+  cachedRecordOf(counter: Counter): LogRecord | undefined {
+    return this.parts.log.cachedRecordOf(counter);
+  }
+
   /** Index of the first record at or behind a time, committed or not; undefined where there is none. */
   indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
     return this.parts.log.indexOfTime(isLate);

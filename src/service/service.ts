@@ -73,7 +73,7 @@ export class Service {
     this.intake = new Intake({ limits, metrics });
     const calls = callsOver(options.relay, streams);
     this.relayedCalls = calls.relayed;
-    this.events = new EventUseCases({ streams, metrics, reading, calls, intake: this.intake, ...observer });
+    this.events = new EventUseCases({ streams, metrics, reading, calls, view, intake: this.intake, ...observer });
     const catalogue = new Catalogue(streams, calls.leader, view);
     this.streams = new StreamUseCases({ streams, reading, calls, catalogue });
     this.groups = new GroupUseCases({ streams, reading, calls, intake: this.intake, ...observer });

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { ByteBudget, defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
+import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
 import {
   type Clock,
   type GroupFolder,
@@ -14,6 +14,7 @@ import {
 import type { StreamLog, StreamStorage } from '../stream/index.js';
 import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
+import { mergeInThread, OpenFiles } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
 import {
   createGroupFiles,
@@ -29,7 +30,6 @@ import {
   unfinishedPathOf,
   Writer,
 } from './log/index.js';
-import { NamespaceIndexer } from './namespace-index/index.js';
 import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } from './segment/index.js';
 
 export interface StorageOptions {
@@ -40,8 +40,6 @@ export interface StorageOptions {
   readonly disk?: Disk;
   /** A segment that holds more is sealed and the next one begun. Default: `defaultSegmentBytes()`. */
   readonly segmentBytes?: number;
-  /** Whether sealed segments get their namespace index, in the background. Default: they do. */
-  readonly indexing?: boolean;
   /** Whether the disk has space for what can wait. Default: it has. */
   readonly isDiskOk?: () => boolean;
   /** Whether so many bytes fit, and leave the ballast alone, which the next start needs. Default: they do. */
@@ -78,7 +76,6 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   /** Groups that are being removed: they take no more writes. */
   private readonly going = new Set<GroupId>();
   private readonly notes: ReplicaNotes;
-  private readonly indexer: NamespaceIndexer;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
   private readonly healing: Healing;
@@ -96,7 +93,6 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     machines,
     disk = nodeDisk,
     segmentBytes = defaultSegmentBytes(),
-    indexing = true,
     isDiskOk = () => true,
     hasSpaceFor = () => true,
     observer = UNOBSERVED,
@@ -108,9 +104,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
     this.notes = new ReplicaNotes(disk, directory.groupsPath);
-    this.indexer = new NamespaceIndexer(clock, fail, isDiskOk);
     this.healing = { source: undefined, observer, disk: { hasSpaceFor } };
-    const nameFilters = new ByteBudget(LIMITS.nameFilterBytes);
     this.settings = {
       disk,
       clock,
@@ -118,16 +112,21 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       machines,
       tombstones: new Tombstones(disk, directory.groupsPath),
       openDatabases: new OpenDatabaseCache(clock, fail, segmentBytes),
-      nameFilters,
-      jointFilters: new ByteBudget(LIMITS.nameFilterBytes / 2, nameFilters),
-      indexer: indexing ? this.indexer : undefined,
+      tableReaders: new OpenDatabaseCache(clock, fail, segmentBytes, LIMITS.tableReaders),
+      indexFiles: {
+        disk,
+        segmentBytes,
+        openFiles: new OpenFiles(disk),
+        hasSpaceFor: (bytes) => isDiskOk() && hasSpaceFor(bytes),
+        mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
+      },
       healing: this.healing,
       onFailure: fail,
     };
-    const { stores, indexer } = this;
+    const { stores } = this;
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
-    this.writer = new Writer({ ...writing, writeBuffers, onWrite: () => indexer.noteUse() });
+    this.writer = new Writer({ ...writing, writeBuffers });
     this.scrubber = new Scrubber({ clock, observer, logs: () => [...this.stores.values()].map(({ log }) => log) });
   }
 
@@ -226,7 +225,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await disk.makeDirectory(groupsPath);
     const { path: nodePath, identity } = this.directory;
     const directory = { path: nodePath, groupsPath, identity };
-    const own = await openStorage({ directory, clock, machines, disk, segmentBytes, indexing: false });
+    const own = await openStorage({ directory, clock, machines, disk, segmentBytes });
     const abandon = async (): Promise<void> => {
       await own.close();
       await removeDirectories(disk, groupsPath);
@@ -325,13 +324,13 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await Promise.allSettled(this.changes);
     const stores = [...this.stores.values()];
     this.stores.clear();
-    await this.indexer.stop();
     const closed = await Promise.allSettled([
       ...stores.map((store) => store.close(this.failure === undefined && this.closed)),
       this.writer.journal.close(),
     ]);
     await scrubbed;
     this.settings.openDatabases.stop();
+    this.settings.tableReaders.stop();
     for (const outcome of closed) if (outcome.status === 'rejected') this.fail(outcome.reason);
   }
 

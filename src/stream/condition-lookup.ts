@@ -1,30 +1,12 @@
-import {
-  type ActorId,
-  advanced,
-  type Counter,
-  counter,
-  FlotillaError,
-  LIMITS,
-  type LogIndex,
-  logIndex,
-  type Work,
-} from '../base/index.js';
-import { type AppendCondition, type EventId, formatEventId, type LastEvent } from '../event/index.js';
-import { type Guard, later, type NewestEvent, RecentEvents, UnplacedEvents } from '../machine/stream/index.js';
-import {
-  type BodyReader,
-  batchesOf,
-  type LogRecord,
-  lastEventsOf,
-  openBody,
-  openingBody,
-  openingStoredBatch,
-  type PackedBody,
-} from '../wire/index.js';
-import { GlobReads } from './glob-reads.js';
-import type { LogMatches, NamedEvent, StreamLog } from './ports.js';
+import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
+import { type AppendCondition, type Event, type EventId, formatEventId, type LastEvent } from '../event/index.js';
+import { type Guard, later, type NewestEvent, UnplacedEvents } from '../machine/stream/index.js';
+import { batchesOf, lastEventsOf, openBody, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
+import { type EventIndex, Search } from './event-index/index.js';
+import type { EventLookup } from './event-lookup.js';
+import type { LogMatches } from './ports.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
-import { firstOf, indexKeptFrom, notOvertaken, type StreamGroup } from './stream-group.js';
+import { firstOf, notOvertaken, type StreamGroup } from './stream-group.js';
 
 /** Where no conditions were met for so many records, those who append do without the trouble. */
 const UNUSED_RECORDS = 65_536;
@@ -34,23 +16,15 @@ const SMALL_BATCH = { events: 2048, bytes: 512 * 1024 };
 
 export interface ConditionLookupOptions {
   readonly group: StreamGroup;
-  readonly stored: Pick<StreamLog, 'indexedThrough' | 'newest' | 'search'>;
+  readonly index: EventIndex;
+  readonly events: EventLookup;
   readonly turns: ReadTurns;
 }
 
-/**
- * Holds conditions against what has taken effect of a stream. The newest events of the log's end are in memory, from
- * the first use of conditions on; those before it are in the namespace indexes of the sealed segments.
- */
+/** Checks conditions against the applied records of a stream. `GuardAdmission` checks the later ones. */
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
   private readonly turns: ReadTurns;
-  private readonly recent = new RecentEvents();
-  /** The records behind this one are in `recent` … */
-  private begin: LogIndex = logIndex(0);
-  /** … up to this one. */
-  private end: LogIndex = logIndex(0);
-  private reading: Promise<void> | undefined;
   private lookedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConditionLookupOptions) {
@@ -91,7 +65,6 @@ export class ConditionLookup {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
     this.lookedAt = state.appliedIndex;
-    await this.readThrough(state.appliedIndex);
     let refusal = await this.refusalOf(conditions);
     if (refusal !== undefined) {
       // Others may have replaced this leader, and have acknowledged what it lacks.
@@ -99,9 +72,11 @@ export class ConditionLookup {
       if (this.options.group.role !== 'leader') return { conditions, through: logIndex(0) };
       refusal = await this.refusalOf(conditions);
     }
-    const through = this.end;
+    const through = state.appliedIndex;
     if (refusal !== undefined) return { conditions, through, refusal };
-    const brokenBy = later(await this.newestBreaking(conditions, before?.through ?? logIndex(0)), before?.brokenBy);
+    let brokenBy = before?.brokenBy;
+    const seen = before?.refusal === undefined ? (before?.through ?? 0) : 0;
+    for (const condition of conditions) brokenBy = later(await this.newestBreaking(condition, seen, through), brokenBy);
     // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
     // A removed event breaks nothing. It is the newest that would, so all others are removed, too.
@@ -109,17 +84,27 @@ export class ConditionLookup {
     return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
   }
 
-  /** The newest event that breaks one of the conditions. The records up to `seen` were searched before. */
+  /** The newest event that breaks a condition, in the records after `seen` and up to `through`. */
   private async newestBreaking(
-    conditions: readonly AppendCondition[],
-    seen: LogIndex,
+    condition: AppendCondition,
+    seen: number,
+    through: LogIndex,
   ): Promise<NewestEvent | undefined> {
-    const { begin } = this;
-    let newest = await inTurns(this.turns, this.recent.breaking(conditions, seen));
-    // What the indexes hold is older.
-    if (newest === undefined && begin > seen)
-      for (const condition of conditions) newest = later(newest, await this.newestSealed(condition, begin));
-    return newest;
+    const { group, index, events, turns } = this.options;
+    const { namespaces, afterCounter } = condition;
+    if (turns.isDue) await turns.next();
+    if (afterCounter + 1 >= group.state.machine.nextCounter) return undefined;
+    const start = await events.locate(counter(afterCounter));
+    const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
+    const search = new Search(index, namespaces, { backwards: true, afterCounter, limit: 1, turns });
+    for (let to = through; to >= from; ) {
+      const found = await search.next(from, to);
+      const event = await inTurns(turns, newestIn(found, condition));
+      if (event !== undefined && event.id.counter > afterCounter)
+        return { namespace: event.namespace, counter: event.id.counter, actor: event.id.actor, index: to };
+      to = logIndex(found.through - 1);
+    }
+    return undefined;
   }
 
   /** Whether retention has taken an event behind `after`. */
@@ -139,95 +124,11 @@ export class ConditionLookup {
         return new FlotillaError('POSITION_REMOVED', `${which} was removed, and so may be what came behind it`);
       if (after.counter >= nextCounter)
         return new FlotillaError('POSITION_MISMATCH', `${which} lies past the end of the stream`);
-      const actor = after.counter < firstOf(group).firstCounter ? undefined : await this.actorOf(after.counter);
+      const actor = (await this.options.events.locate(after.counter))?.id.actor;
       if (actor !== undefined && actor !== after.actor)
         return new FlotillaError('POSITION_MISMATCH', `${which} is none of this stream; is it of another one?`);
     }
     return undefined;
-  }
-
-  /** Undefined where the event has not taken effect. */
-  private async actorOf(sought: Counter): Promise<ActorId | undefined> {
-    const { group } = this.options;
-    const index = await group.indexOfCounter(sought);
-    if (index === undefined || index > group.state.appliedIndex) return undefined;
-    const [record] = await group.read(index, index, 1);
-    const batches = record === undefined ? [] : batchesOf(record);
-    return batches.find(({ header }) => sought < header.baseCounter + header.count)?.header.actor;
-  }
-
-  /** All searches share one read. */
-  private async readThrough(index: LogIndex): Promise<void> {
-    while (this.end < index) {
-      this.reading ??= this.readOn().finally(() => {
-        this.reading = undefined;
-      });
-      await this.reading;
-    }
-  }
-
-  /** Takes in what has taken effect since, some of it. */
-  private async readOn(): Promise<void> {
-    const { group, stored } = this.options;
-    try {
-      const { appliedIndex } = group.state;
-      const indexed = stored.indexedThrough(appliedIndex);
-      const begin = logIndex(Math.max(indexed, group.begin.index));
-      if (this.end <= begin) {
-        this.recent.clear();
-        this.begin = begin;
-        this.end = begin;
-      }
-      if (this.end < appliedIndex) {
-        const from = logIndex(this.end + 1);
-        const records = await group.read(from, appliedIndex, LIMITS.readChunkBytes);
-        await inTurns(this.turns, this.adding(records));
-        this.end = advanced(this.end, logIndex(this.end + records.length), 'reading for conditions');
-      }
-      this.begin = this.recent.forget(indexed) ?? this.begin;
-    } catch (error) {
-      // Retention has overtaken it: it begins anew behind that.
-      if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED')) throw error;
-    }
-  }
-
-  private *adding(records: readonly LogRecord[]): Work<void> {
-    for (const record of records) {
-      if (record.kind !== 'events') continue;
-      for (const batch of batchesOf(record)) {
-        const { baseCounter, actor } = batch.header;
-        for (const events of lastEventsOf(yield* openingStoredBatch(batch))) {
-          this.recent.add(events, { index: record.index, baseCounter, actor });
-          yield;
-        }
-      }
-    }
-  }
-
-  private async newestSealed(condition: AppendCondition, begin: LogIndex): Promise<NewestEvent | undefined> {
-    const { group, stored } = this.options;
-    // What retention took is not there any more, though its segment may be.
-    const afterCounter = Math.max(condition.afterCounter, firstOf(group).firstCounter - 1);
-    let newest = await stored.newest(condition.namespaces, afterCounter, begin, this.turns);
-    // The indexes know nothing of types.
-    if (newest !== undefined && condition.types.length > 0) newest = await this.newestTyped(condition, afterCounter);
-    return newest && { namespace: newest.namespace, ...newest.id, index: begin };
-  }
-
-  /** Reads the events that the indexes name, up to the end of what has taken effect. */
-  private async newestTyped(condition: AppendCondition, afterCounter: number): Promise<NamedEvent | undefined> {
-    const { group, stored } = this.options;
-    const matching = new GlobReads(group, stored.search(condition.namespaces, this.turns));
-    const { appliedIndex } = group.state;
-    let newest: NamedEvent | undefined;
-    const first = await indexKeptFrom(group, afterCounter + 1);
-    for (let next = first ?? logIndex(appliedIndex + 1); next <= appliedIndex; ) {
-      const found = await matching.next(next, appliedIndex);
-      for (const event of await inTurns(this.turns, lastOf(found, condition)))
-        if (event.id.counter > (newest?.id.counter ?? afterCounter)) newest = event;
-      next = advanced(next, logIndex(found.through + 1), 'looking for types');
-    }
-    return newest;
   }
 }
 
@@ -244,29 +145,26 @@ function* sortingIn(body: Uint8Array): Work<UnplacedEvents> {
   return events;
 }
 
-/** Of each batch the last event of each namespace and type that a condition names. */
-function* lastOf(found: LogMatches, { namespaces, types }: AppendCondition): Work<NamedEvent[]> {
-  const events: NamedEvent[] = [];
-  const take = function* (body: BodyReader, idOf: (position: number) => EventId): Work<void> {
-    for (const slice of lastEventsOf(body))
-      for (const { namespace, type, position } of slice) {
-        if (types.includes(type) && namespaces.matches(namespace)) events.push({ namespace, id: idOf(position) });
-        yield;
-      }
-  };
-  if (found.kind === 'events') {
-    for (const pack of found.gathered) {
-      yield* take(pack.body, (position) => pack.idOf(position));
-    }
-    return events;
-  }
-  for (const record of found.records) {
-    if (record.kind !== 'events') continue;
-    for (const batch of batchesOf(record)) {
-      const { baseCounter, actor } = batch.header;
-      const body = yield* openingStoredBatch(batch);
-      yield* take(body, (position) => ({ counter: counter(baseCounter + position), actor }));
+/** The last event that has a namespace and a type of the condition. */
+function* newestIn(
+  found: LogMatches,
+  { namespaces, types }: AppendCondition,
+): Work<Pick<Event, 'id' | 'namespace'> | undefined> {
+  const hasType = (type = ''): boolean => types.length === 0 || types.includes(type);
+  if (found.kind === 'events') return found.events.findLast(({ type }) => hasType(type));
+  for (const batch of found.records
+    .flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))
+    .reverse()) {
+    const { baseCounter, actor, count } = batch.header;
+    const body = yield* openingStoredBatch(batch);
+    const matches: boolean[] = [];
+    for (const name of body.namespaces) if (matches.push(namespaces.matches(name)) % NAMES_AT_ONCE === 1) yield;
+    for (let position = count - 1; position >= 0; position--) {
+      if (matches[body.namespaceIndexOf(position)] && hasType(body.typeOf(position)))
+        return { id: { counter: counter(baseCounter + position), actor }, namespace: body.namespaceOf(position) };
     }
   }
-  return events;
+  return undefined;
 }
+
+const NAMES_AT_ONCE = 16;

@@ -2,9 +2,9 @@ import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work 
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, Descent } from './descent.js';
-import type { CommittedLog, Lineage, StreamLog, Turns } from './ports.js';
+import { childPostings, type EventIndex, type IndexTree, type Span } from './event-index/index.js';
+import type { CommittedLog, Turns } from './ports.js';
 import { inTurns } from './read-turns.js';
-import type { RecentParents } from './recent-parents.js';
 
 /** An event, and how far what it caused is sought. */
 export interface Ancestor {
@@ -17,30 +17,25 @@ export interface Ancestor {
   readonly within?: NamespaceFilter | undefined;
 }
 
-/** The committed records of a stream, and what is known of their parents. */
-export interface TracedLog {
-  readonly group: CommittedLog;
-  readonly stored: Pick<StreamLog, 'addChildren' | 'indexedThrough'>;
-  readonly recent: RecentParents;
-}
-
 /**
- * What an event caused, directly or not, in the order of the log up to record `through`, which is committed: by the
- * indexes of sealed segments, of which most are passed over, and by the records that none covers. Throws
- * POSITION_REMOVED where the log's begin overtakes it.
+ * The events that an event caused, directly or not, in log order up to the committed record `through`. Throws
+ * POSITION_REMOVED if retention overtakes the search.
  */
 export async function* descendantsOf(
-  { id, index, maxDepth, within }: Ancestor,
+  { id, index: first, maxDepth, within }: Ancestor,
   through: LogIndex,
-  log: TracedLog,
+  index: EventIndex,
   turns: Turns,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
-  const { stored, recent } = log;
-  recent.forget(stored.indexedThrough(through));
+  const { log } = index;
   const descent = new Descent(id, maxDepth, within);
-  for (let next = index; next <= through; ) {
-    const known = await stored.addChildren(descent, next, through);
-    const last = known ?? (await addRead(descent, next, through, log, turns));
+  for (let next = first; next <= through; ) {
+    const span = { from: next, to: through };
+    const indexed = await index.query(through, async (tree) =>
+      next > log.begin.index ? await addIndexed(descent, span, { tree, log }, turns) : undefined,
+    );
+    // The index forgets removed records silently. The log reports them.
+    const last = indexed !== undefined && next > log.begin.index ? indexed : await addRead(descent, span, log, turns);
     const { events, isWhole } = descent.take();
     if (events.length > 0) yield events;
     if (isWhole) next = advanced(next, logIndex(last + 1), 'tracing an event');
@@ -48,28 +43,42 @@ export async function* descendantsOf(
   }
 }
 
-/** Returns the last record that was looked at. */
-async function addRead(
-  lineage: Lineage,
-  from: LogIndex,
-  to: LogIndex,
-  { group, recent }: TracedLog,
+/** Adds the children in the part of the index that covers the start of a span, and returns the last record covered. */
+async function addIndexed(
+  descent: Descent,
+  { from, to }: Span,
+  { tree, log }: { readonly tree: IndexTree; readonly log: CommittedLog },
   turns: Turns,
-): Promise<LogIndex> {
-  const records = await group.read(from, to, LIMITS.readChunkBytes);
-  await inTurns(turns, addingChildren(lineage, records, recent));
+): Promise<number | undefined> {
+  const part = tree.parts.find(({ tail }) => from <= tail.index);
+  if (part === undefined) return undefined;
+  const span = { from, to: Math.min(to, part.tail.index) };
+  for await (const posting of childPostings(part, descent, span)) {
+    if (turns.isDue) await turns.next();
+    const { index, count, first, last, length } = posting;
+    if (last < descent.begin || first >= descent.end || (count === 1 && descent.has(first))) continue;
+    if (length === 0) await addRead(descent, { from: index, to: index }, log, turns);
+    else
+      for (const { id, parentId, namespace, type, timestampMs } of await tree.events(posting))
+        if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
+  }
+  return span.to;
+}
+
+/** Adds the children in the first records of a span, and returns the last record that was read. */
+async function addRead(descent: Descent, { from, to }: Span, log: CommittedLog, turns: Turns): Promise<number> {
+  const records = await log.read(logIndex(from), logIndex(to), LIMITS.readChunkBytes);
+  await inTurns(turns, addingChildren(descent, records));
   return present(records.at(-1), 'a read returns at least one record').index;
 }
 
 /** So many events are looked at without an interruption. */
 const EVENTS_AT_ONCE = 1024;
 
-function* addingChildren(lineage: Lineage, records: readonly LogRecord[], recent: RecentParents): Work<void> {
+function* addingChildren(descent: Descent, records: readonly LogRecord[]): Work<void> {
   for (const record of records) {
-    const { kind, index, firstCounter, eventCount } = record;
-    if (kind !== 'events' || firstCounter + eventCount <= lineage.begin || firstCounter >= lineage.end) continue;
-    if (!recent.mayHoldChildren(index, lineage)) continue;
-    let [least, most] = [Number.POSITIVE_INFINITY, 0];
+    const { kind, firstCounter, eventCount } = record;
+    if (kind !== 'events' || firstCounter + eventCount <= descent.begin || firstCounter >= descent.end) continue;
     for (const batch of batchesOf(record)) {
       yield;
       const { baseCounter, actor, timestampMs, count } = batch.header;
@@ -79,14 +88,11 @@ function* addingChildren(lineage: Lineage, records: readonly LogRecord[], recent
         if (position % EVENTS_AT_ONCE === 0) yield;
         const parentId = body.parentOf(position);
         if (parentId === undefined) continue;
-        least = Math.min(least, parentId.counter);
-        most = Math.max(most, parentId.counter);
         const id = { counter: counter(baseCounter + position), actor };
-        if (!lineage.wants(id, parentId)) continue;
+        if (!descent.wants(id, parentId)) continue;
         const [namespace, type] = [body.namespaceOf(position), body.typeOf(position)];
-        lineage.add({ id, parentId, namespace, type, timestampMs });
+        descent.add({ id, parentId, namespace, type, timestampMs });
       }
     }
-    recent.note(index, { least, most });
   }
 }

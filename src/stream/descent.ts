@@ -1,6 +1,6 @@
 import { firstWhere } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
-import type { CausedEvent, Lineage } from './ports.js';
+import type { CausedEvent } from './ports.js';
 
 /** An event that another one caused, directly or not. */
 export interface Descendant extends CausedEvent {
@@ -17,7 +17,8 @@ const PAGE_TEXT_LENGTH = 256 * 1024;
  * ids are remembered. An event comes after what caused it, so where all up to some counter are known, what is found
  * behind it changes nothing before it.
  */
-export class Descent implements Lineage {
+export class Descent {
+  /** Children with counters from `begin` up to, but not including, `end` are wanted. Adding one may lower `end`. */
   begin: number;
   end = Number.POSITIVE_INFINITY;
   private readonly maxDepth: number;
@@ -39,6 +40,10 @@ export class Descent implements Lineage {
 
   nextParent(from: number): number {
     return this.parents[firstWhere(this.parents, (counter) => counter >= from)] ?? Number.POSITIVE_INFINITY;
+  }
+
+  has(counter: number): boolean {
+    return this.known.has(counter);
   }
 
   wants({ counter }: EventId, parentId: EventId): boolean {

@@ -1,87 +1,85 @@
-import { advanced, counter, LIMITS, type LogIndex, logIndex, MinHeap, present } from '../base/index.js';
-import type { Glob } from '../event/index.js';
+import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
+import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
-import { type RecordRange, RecordTally } from './namespace-tally.js';
-import {
-  type CommittedLog,
-  type NamespaceCount,
-  type NamespaceCursor,
-  type StreamLog,
-  type Turns,
-  UNDIVIDED,
-} from './ports.js';
+import { countNamespaces, type EventIndex, type Span } from './event-index/index.js';
+import { RecordTally } from './namespace-tally.js';
+import type { NamespaceCount, NamespaceCursor, Turns } from './ports.js';
 
-/** What is listed of: the committed records of a stream. */
 export interface ListedLog {
   /** Where the stream begins for its readers. */
   readonly first: LogBegin;
-  readonly group: CommittedLog;
+  readonly index: EventIndex;
 }
 
-/** What to list. */
 export interface NamespaceListing {
-  readonly glob: Glob;
-  /** Begin behind this name; empty: with the first. */
+  readonly namespaces: NamespaceFilter;
+  /** Start after this name. An empty string starts with the first. */
   readonly after: string;
+  /** Count only these records, and in the last one only the events before a counter. Default: all committed ones. */
+  readonly range?: { readonly first: LogIndex; readonly last: LogIndex; readonly beforeCounter: number } | undefined;
 }
 
 /**
- * The namespaces that have events in a log, ascending by bytes, each with what all parts of the log hold of it: the
- * indexes of sealed segments, and a count of the records that none covers. One block of rows of each part is in memory.
+ * Lists the namespaces that have events, in byte order. The index counts whole records, so a record that counts in
+ * part is scanned, like those that the index does not cover.
  */
 export async function* listNamespaces(
-  log: ListedLog,
-  stored: Pick<StreamLog, 'namespaces'>,
-  listing: NamespaceListing,
-  turns: Turns = UNDIVIDED,
+  { first, index }: ListedLog,
+  { namespaces, after, range }: NamespaceListing,
+  turns: Turns,
 ): AsyncGenerator<NamespaceCount> {
-  const { glob } = listing;
-  const { first, group } = log;
-  const { commitIndex } = group;
-  const after = Buffer.from(listing.after);
-  const cursors: NamespaceCursor[] = [];
-  const rest: RecordRange[] = [];
-  const whole = await firstWhole(log);
-  if (whole > first.index + 1) addRange(rest, logIndex(first.index + 1), logIndex(whole - 1));
-  for (let next = whole; next <= commitIndex; ) {
-    const table = await stored.namespaces(next, commitIndex, { prefix: glob.literalPrefix, after: listing.after });
-    if (table !== undefined) cursors.push(table.rows);
-    const through: LogIndex = table?.through ?? (await lastRead(log, next, commitIndex));
-    if (table === undefined) addRange(rest, next, through);
-    next = advanced(next, logIndex(through + 1), 'listing namespaces');
-    if (turns.isDue) await turns.next();
-  }
+  const { log } = index;
+  const { last: to = log.commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
+  const from = Math.max(range?.first ?? 0, first.index + 1);
   const afterCounter = counter(first.firstCounter - 1);
-  cursors.push(new RecordTally(rest, group, { glob, after, afterCounter, turns }));
-  for await (const row of merged(cursors)) {
-    if (turns.isDue) await turns.next();
-    const name = Buffer.from(row.name);
-    const text = name.toString();
-    if (Buffer.compare(name, after) > 0 && glob.matches(text)) yield row;
-  }
-}
-
-async function lastRead(log: ListedLog, from: LogIndex, to: LogIndex): Promise<LogIndex> {
-  const records = await log.group.read(from, to, LIMITS.readChunkBytes);
-  return present(records.at(-1), 'a read returns at least one record').index;
+  const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
+    new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, turns });
+  const covered = (await index.query(to, async ({ tail }) => tail.index)) ?? 0;
+  const indexed = {
+    from: Math.max(from, await firstWhole({ first, index })),
+    to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
+  };
+  if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }], after)], turns);
+  let listed = after;
+  let fallback: NamespaceCursor | undefined;
+  const next = async (): Promise<readonly NamespaceCount[]> => {
+    if (fallback !== undefined) return await fallback.next();
+    const rows = await index.query(indexed.to, async (tree) =>
+      tree.tail.index < indexed.to
+        ? undefined
+        : await countNamespaces(tree, { namespaces, after: listed, turns }, indexed),
+    );
+    if (rows === undefined || indexed.from <= log.begin.index) {
+      fallback = tally([indexed], listed);
+      return await fallback.next();
+    }
+    listed = Buffer.from(rows.at(-1)?.name ?? listed).toString();
+    return rows;
+  };
+  yield* merged(
+    [
+      { next },
+      tally(
+        [
+          { from, to: indexed.from - 1 },
+          { from: indexed.to + 1, to },
+        ],
+        after,
+      ),
+    ],
+    turns,
+  );
 }
 
 /** The stream may begin within a record, of which an index counts everything. */
-async function firstWhole(log: ListedLog): Promise<LogIndex> {
-  const { first } = log;
+async function firstWhole({ first, index: { log } }: ListedLog): Promise<LogIndex> {
   let next = logIndex(first.index + 1);
-  while (next <= log.group.commitIndex) {
-    const [record] = await log.group.read(next, next, LIMITS.readChunkBytes);
+  while (first.firstCounter > 1 && next <= log.commitIndex) {
+    const [record] = await log.read(next, next, LIMITS.readChunkBytes);
     if (record === undefined || record.firstCounter >= first.firstCounter) break;
     next = logIndex(next + 1);
   }
   return next;
-}
-
-function addRange(ranges: RecordRange[], from: LogIndex, to: LogIndex): void {
-  const last = ranges.at(-1);
-  if (last !== undefined && last.to + 1 === from) ranges[ranges.length - 1] = { from: last.from, to };
-  else ranges.push({ from, to });
 }
 
 interface Place {
@@ -92,7 +90,7 @@ interface Place {
 }
 
 /** One row a namespace; the cursors' parts of the log may come in any order. */
-async function* merged(cursors: readonly NamespaceCursor[]): AsyncGenerator<NamespaceCount> {
+async function* merged(cursors: readonly NamespaceCursor[], turns: Turns): AsyncGenerator<NamespaceCount> {
   const places = new MinHeap<Place>((left, right) => Buffer.compare(left.row.name, right.row.name));
   const advance = async (cursor: NamespaceCursor, rows: readonly NamespaceCount[], at: number): Promise<void> => {
     const [current, position] = at < rows.length ? [rows, at] : [await cursor.next(), 0];
@@ -104,6 +102,7 @@ async function* merged(cursors: readonly NamespaceCursor[]): AsyncGenerator<Name
   for (let place = places.pop(); place !== undefined; place = places.pop()) {
     if (merged !== undefined && Buffer.compare(merged.name, place.row.name) !== 0) {
       yield merged;
+      if (turns.isDue) await turns.next();
       merged = undefined;
     }
     merged = merged === undefined ? place.row : joined(merged, place.row);

@@ -1,19 +1,15 @@
-import { advanced, type Counter, counter, LIMITS, type LogIndex, logIndex, MinHeap, type Work } from '../base/index.js';
-import type { EventId, Glob, StoredBatch } from '../event/index.js';
+import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work } from '../base/index.js';
+import type { EventId, NamespaceFilter, StoredBatch } from '../event/index.js';
 import { batchesOf, openingStoredBatch } from '../wire/index.js';
+import type { Span } from './event-index/index.js';
 import { type CommittedLog, type NamespaceCount, type NamespaceCursor, type Turns, UNDIVIDED } from './ports.js';
 import { inTurns } from './read-turns.js';
 
-/** Records `from`..`to`, both included. */
-export interface RecordRange {
-  readonly from: LogIndex;
-  readonly to: LogIndex;
-}
-
 interface TallyOptions {
-  readonly glob: Glob;
+  readonly namespaces: NamespaceFilter;
   readonly after: Buffer;
   readonly afterCounter: Counter;
+  readonly beforeCounter: number;
   /** So many names are in memory; default: `LIMITS.talliedNamespaces`. */
   readonly most?: number;
   readonly turns?: Turns;
@@ -25,13 +21,13 @@ interface TallyOptions {
  * are gone through again for the ones behind.
  */
 export class RecordTally implements NamespaceCursor {
-  private readonly ranges: readonly RecordRange[];
+  private readonly ranges: readonly Span[];
   private readonly log: Pick<CommittedLog, 'read'>;
   private readonly options: TallyOptions;
   private after: Buffer;
   private ended = false;
 
-  constructor(ranges: readonly RecordRange[], log: Pick<CommittedLog, 'read'>, options: TallyOptions) {
+  constructor(ranges: readonly Span[], log: Pick<CommittedLog, 'read'>, options: TallyOptions) {
     this.ranges = ranges;
     this.log = log;
     this.options = options;
@@ -43,8 +39,8 @@ export class RecordTally implements NamespaceCursor {
     const { most = LIMITS.talliedNamespaces, turns = UNDIVIDED } = this.options;
     const window = new Window(this.after, most);
     for (const { from, to } of this.ranges) {
-      for (let next = from; next <= to; ) {
-        const records = await this.log.read(next, to, LIMITS.readChunkBytes);
+      for (let next = logIndex(from); next <= to; ) {
+        const records = await this.log.read(next, logIndex(to), LIMITS.readChunkBytes);
         for (const record of records) {
           if (record.kind !== 'events') continue;
           for (const batch of batchesOf(record)) {
@@ -62,8 +58,9 @@ export class RecordTally implements NamespaceCursor {
   }
 
   private *counting(batch: StoredBatch, window: Window): Work<void> {
-    const { baseCounter, actor, count } = batch.header;
-    const { glob, afterCounter } = this.options;
+    const { baseCounter, actor } = batch.header;
+    const { namespaces, afterCounter, beforeCounter } = this.options;
+    const count = Math.min(batch.header.count, beforeCounter - baseCounter);
     const first = Math.max(0, afterCounter + 1 - baseCounter);
     if (first >= count) return;
     const body = yield* openingStoredBatch(batch);
@@ -72,7 +69,7 @@ export class RecordTally implements NamespaceCursor {
     for (let position = first; position < count; position++) met.add(body.namespaceIndexOf(position));
     const tallies: (Tally | undefined)[] = [];
     for (const [at, name] of body.namespaces.entries()) {
-      tallies.push(met.has(at) && glob.matches(name) ? window.tallyOf(name) : undefined);
+      tallies.push(met.has(at) && namespaces.matches(name) ? window.tallyOf(name) : undefined);
       if (at % NAMES_AT_ONCE === 0) yield;
     }
     if (tallies.every((tally) => tally === undefined)) return;

@@ -1,9 +1,10 @@
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
-import type { AppendCondition, EventId, NamespaceFilter, ProducerStamp } from '../event/index.js';
+import type { AppendCondition, Event, EventId, ProducerStamp } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
 import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../raft-group/index.js';
-import type { EventJson, GatheredEvents, LogRecord, PackedBody } from '../wire/index.js';
+import type { EventJson, LogRecord, PackedBody } from '../wire/index.js';
+import type { IndexFolder } from './event-index/folder.js';
 
 /** Committed records of a log, as a node has them. */
 export interface CommittedLog {
@@ -12,32 +13,9 @@ export interface CommittedLog {
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]>;
 }
 
-/** The log of a stream, for reading by namespace. */
+/** The stored log of a stream. */
 export interface StreamLog extends GroupLog {
-  /** Goes through the log by what is known of its records without reading them. */
-  search(namespaces: NamespaceFilter, turns?: Turns): GlobSearch;
-  /**
-   * The namespaces of records from `from` on, up to at most `through`; undefined where they aren't known without
-   * reading the records there.
-   */
-  namespaces(from: LogIndex, through: LogIndex, names: NamespaceRange): Promise<NamespaceTable | undefined>;
-  /** The records up to this one, which is `through` or an earlier one, are those that {@link newest} finds best. */
-  indexedThrough(through: LogIndex): LogIndex;
-  /**
-   * The newest event behind a counter that has one of some namespaces, in the parts of the log that begin up to
-   * `through`: at most what {@link indexedThrough} has said.
-   */
-  newest(
-    namespaces: NamespaceFilter,
-    afterCounter: number,
-    through: LogIndex,
-    turns?: Turns,
-  ): Promise<NamedEvent | undefined>;
-  /**
-   * Adds what the events of a lineage caused in the part of the log that holds record `from`, and returns the last
-   * record of that part, at most `through`; undefined where it isn't known without reading the records there.
-   */
-  addChildren(lineage: Lineage, from: LogIndex, through: LogIndex): Promise<LogIndex | undefined>;
+  readonly indexFolder: IndexFolder;
 }
 
 /** An event that another one caused, without its data. */
@@ -50,33 +28,9 @@ export interface CausedEvent {
   readonly timestampMs: number;
 }
 
-/** Events of which the children are sought, and which of these. What is found may have children itself. */
-export interface Lineage {
-  /** The least counter, from `from` on, of an event whose children are sought; infinity: there is none. */
-  nextParent(from: number): number;
-  /** Children with counters from `begin` on, below `end`, are wanted; `end` may fall while some are added. */
-  readonly begin: number;
-  readonly end: number;
-  wants(id: EventId, parentId: EventId): boolean;
-  /** One that it wants. */
-  add(event: CausedEvent): void;
-}
-
-/** An event, by its namespace. */
-export interface NamedEvent {
-  readonly namespace: string;
-  readonly id: EventId;
-}
-
 /** The storage of a node's groups, of which each may be a stream's. */
 export interface StreamStorage extends Storage {
   group(id: GroupId): StreamLog;
-}
-
-/** Names that begin with `prefix` and come behind `after`; other names may be among what is found. */
-export interface NamespaceRange {
-  readonly prefix: string;
-  readonly after: string;
 }
 
 /** What a part of a log holds of one namespace. */
@@ -93,35 +47,13 @@ export interface NamespaceCursor {
   next(): Promise<readonly NamespaceCount[]>;
 }
 
-/** What is known of the namespaces of some records, the last of them `through`. */
-export interface NamespaceTable {
-  readonly rows: NamespaceCursor;
-  readonly through: LogIndex;
-}
-
-/** A walk through a log, for those events only that have one of some namespaces. */
-export interface GlobSearch {
-  /**
-   * What matches from `from` on, as far as one read goes; nothing behind
-   * `through` counts. Undefined where that isn't known without reading the
-   * records that stand there: read some, and ask again behind them.
-   */
-  next(from: LogIndex, through: LogIndex): Promise<LogMatches | undefined>;
-}
-
 /**
- * Everything that matches, up to a record: the records that hold it, with other
- * events among theirs, or the events themselves. `ordered`: by counter from one
- * pack to the next; else only within each.
+ * One step of a search: the matching events, or records that contain them among others. Both are in log order.
+ * `through` is the farthest record that the step covers.
  */
 export type LogMatches =
   | { readonly kind: 'records'; readonly records: readonly LogRecord[]; readonly through: LogIndex }
-  | {
-      readonly kind: 'events';
-      readonly gathered: readonly GatheredEvents[];
-      readonly ordered: boolean;
-      readonly through: LogIndex;
-    };
+  | { readonly kind: 'events'; readonly events: readonly Event[]; readonly bytes: number; readonly through: LogIndex };
 
 /** What a batch comes with. */
 export interface BatchTerms {
@@ -155,6 +87,8 @@ export interface Turns {
   readonly isDue: boolean;
   /** Resolves when there is time again. */
   next(): Promise<void>;
+  /** Waits for memory before a read that may be large. Absent if the caller limits its memory in another way. */
+  reserve?(): Promise<void> | undefined;
 }
 
 /** For work that has the process to itself: all the time there is. */

@@ -3,6 +3,7 @@ import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random }
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { Clock, Deadlines, Group } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
+import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
 import type { ReadTurns } from './read-turns.js';
 import type { UnheardBatches } from './unheard-batches.js';
@@ -19,12 +20,14 @@ export interface StreamObserver {
   removed(events: number): void;
   /** What the settings allow could not be brought about; it is tried again. */
   retentionFailed(error: FlotillaError): void;
+  readonly index?: IndexObserver;
 }
 
 /** What all streams of a node may take together. */
 export interface StreamsBudget {
   /** Of the event loop: for groups, conditions and schemas, which take time by what they are held against. */
   readonly turns: ReadTurns;
+  readonly index: IndexBudget;
   readonly groupMemory: GroupMemory;
   readonly unheard: UnheardBatches;
 }

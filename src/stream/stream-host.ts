@@ -3,6 +3,7 @@ import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
 import type { Clock, CommandTransport, GroupHost, OwnOptions } from '../raft-group/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
+import { IndexBudget } from './event-index/index.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
 import { ReadTurns } from './read-turns.js';
 import { Stream } from './stream.js';
@@ -33,6 +34,7 @@ export class StreamHost {
     this.options = options;
     this.budget = {
       turns: new ReadTurns(options.clock),
+      index: new IndexBudget(options.clock),
       groupMemory: new GroupMemory(),
       unheard: new UnheardBatches(),
     };
@@ -57,6 +59,10 @@ export class StreamHost {
 
   get(group: GroupId): Stream | undefined {
     return this.streams.get(group);
+  }
+
+  get indexMemoryBytes(): number {
+    return this.budget.index.memoryBytes;
   }
 
   get all(): Iterable<Stream> {

@@ -23,6 +23,7 @@ import {
 import { Arrivals } from '../raft-group/index.js';
 import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { BatchLine } from './batch-line.js';
+import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked-copies.js';
@@ -30,14 +31,14 @@ import { Webhooks } from './consumers/webhooks.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
 import type { Descendant } from './descent.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
-import { GlobReads } from './glob-reads.js';
+import { EventIndex, Search, type SearchOptions } from './event-index/index.js';
+import { EventLookup } from './event-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { LogPositions } from './log-positions.js';
 import { LogTimeKeeper } from './log-time-keeper.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
 import { inTurns } from './read-turns.js';
-import { RecentParents } from './recent-parents.js';
 import { Retention } from './retention.js';
 import { firstOf, isOvertaken, notOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
@@ -50,25 +51,18 @@ export interface OpenedProducer {
   readonly sequence: number;
 }
 
-/** What a stream's committed records hold, by namespace. */
-export interface NamespaceReads {
-  /** A way through the log for one reader. */
-  matching(namespaces: NamespaceFilter, mayLookAhead: () => boolean): GlobReads;
-  /** Ascending by bytes. */
-  list(listing: NamespaceListing): AsyncGenerator<NamespaceCount>;
-}
-
 /** A stream, as one node has it: what a Raft group of events adds to the group. */
 export class Stream {
   readonly group: StreamGroup;
   /** What is committed from now on, for tails. */
   readonly arrivals: Arrivals;
+  readonly index: EventIndex;
+  readonly events: EventLookup;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
   private readonly checks: EventChecks;
   private readonly line = new BatchLine();
-  private readonly recentParents = new RecentParents();
   /** Its consumer groups. */
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
@@ -78,15 +72,19 @@ export class Stream {
   readonly subscribers: Pick<Subscribers, 'run'>;
 
   constructor(options: StreamOptions) {
-    const { group, stored, clock, budget, streamObserver } = options;
+    const { group, stored, clock, budget, streamObserver, onFatal } = options;
     const { turns } = budget;
     this.group = group;
     this.options = options;
     const positions = new LogPositions(clock.nowMs(), this.state.appliedIndex);
     this.positions = positions;
-    this.conditions = new ConditionLookup({ group, stored, turns });
+    const observer = streamObserver?.index;
+    const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal });
+    this.index = index;
+    this.events = new EventLookup(group, index);
+    this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
     this.checks = new EventChecks({ group, turns });
-    const consumers = new Consumers(options, (progress, batch) => this.settle(progress, batch));
+    const consumers = new Consumers({ group, clock, budget, index }, (progress, batch) => this.settle(progress, batch));
     this.consumers = consumers;
     const webhooks = new Webhooks(options, consumers);
     this.webhooks = webhooks;
@@ -101,6 +99,7 @@ export class Stream {
       turned: () => {
         const { appliedIndex, begin } = this.state;
         positions.note(clock.nowMs(), appliedIndex);
+        index.notice();
         retention.notice();
         consumers.notice();
         webhooks.notice();
@@ -110,6 +109,7 @@ export class Stream {
       },
       clocksCompared: () => logTime.check(),
       stopped: () => {
+        index.stop();
         retention.stop();
         webhooks.stop();
         consumers.stop();
@@ -215,12 +215,19 @@ export class Stream {
 
   /** A batch that takes time to look at keeps its place: those behind it wait for it. */
   private goesInLine(body: PackedBody): boolean {
-    return body.count > 0 && (!this.line.isEmpty || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
+    const mustWait = !this.line.isEmpty || this.isThrottled;
+    return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
+  }
+
+  private get isThrottled(): boolean {
+    return this.index.isOverloaded && this.group.role === 'leader';
   }
 
   private lookInLine(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
     const { checks, conditions } = this;
+    const arrivedMs = this.options.clock.nowMs();
     return this.line.run(sent.body.byteLength, async () => {
+      if (this.isThrottled) await this.index.throttle(arrivedMs);
       const check = await checks.check(sent);
       const { body } = check;
       return { check, unplaced: conditions.takesTurns(body) ? await conditions.lastEventsInTurns(body) : undefined };
@@ -255,21 +262,22 @@ export class Stream {
     );
   }
 
-  /** Reads by namespace; `turns` bounds what they take of the event loop. */
+  /** @deprecated Use {@link search} and {@link namespaces}. */
   byNamespace(turns: Turns = UNDIVIDED): NamespaceReads {
-    const { group, stored } = this.options;
-    return {
-      matching: (namespaces, mayLookAhead) => new GlobReads(group, stored.search(namespaces, turns), mayLookAhead),
-      list: (listing) => this.namespaces(listing, turns),
-    };
+    return namespaceReadsOf(this, turns);
   }
 
-  /** Where retention overtakes the list, it goes on behind the last name with what is left. */
-  private async *namespaces({ glob, after }: NamespaceListing, turns: Turns): AsyncGenerator<NamespaceCount> {
-    for (let last = after; ; ) {
+  /** Starts a search for the committed events of some namespaces. */
+  search(namespaces: NamespaceFilter, options?: SearchOptions): Search {
+    return new Search(this.index, namespaces, options);
+  }
+
+  /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */
+  async *namespaces(listing: NamespaceListing, turns: Turns = UNDIVIDED): AsyncGenerator<NamespaceCount> {
+    for (let last = listing.after; ; ) {
       const { firstCounter } = this.first;
       try {
-        for await (const row of listNamespaces(this, this.options.stored, { glob, after: last }, turns)) {
+        for await (const row of listNamespaces(this, { ...listing, after: last }, turns)) {
           last = Buffer.from(row.name).toString();
           yield row;
         }
@@ -286,13 +294,12 @@ export class Stream {
     through: LogIndex,
     turns: Turns = UNDIVIDED,
   ): AsyncGenerator<readonly Descendant[], void, undefined> {
-    const { group, stored } = this.options;
-    return descendantsOf(ancestor, through, { group, stored, recent: this.recentParents }, turns);
+    return descendantsOf(ancestor, through, this.index, turns);
   }
 
   /** The copies of a consumer group's parked events that have counters in a range, in order. */
   parkedCopies(group: string, range: CounterRange, turns: Turns): AsyncGenerator<readonly Event[], void, undefined> {
-    return parkedCopies({ ...this.options, turns }, group, range);
+    return parkedCopies({ group: this.group, index: this.index, turns }, group, range);
   }
 
   /** 53 bits: no later producer gets it again, not even in a stream that was restored to an earlier state. */

@@ -54,6 +54,7 @@ export function createMetrics() {
     ...raftMetrics(instruments),
     ...trafficMetrics(instruments),
     ...storageMetrics(instruments),
+    ...indexMetrics(instruments),
     ...peerMetrics(instruments),
     consumerGroups: consumerGroupMetrics(instruments),
     ...processGauges,
@@ -164,6 +165,23 @@ function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
     ),
     produceStreams: gauge('flotilla_produce_streams', 'Open produce streams.'),
     readStreams: gauge('flotilla_read_streams', 'Open read streams.'),
+  };
+}
+
+function indexMetrics({ counter, gauge }: Instruments) {
+  return {
+    indexLagEvents: gauge(
+      'flotilla_index_lag_events',
+      'Applied events that the open indexes of this node do not cover yet.',
+    ),
+    indexMemoryBytes: gauge(
+      'flotilla_index_memory_bytes',
+      'Memory used by the memory tables and cached blocks of all indexes.',
+    ),
+    indexRebuilds: counter(
+      'flotilla_index_rebuilds_total',
+      'Indexes that were found corrupt and rebuilt from the log.',
+    ),
   };
 }
 

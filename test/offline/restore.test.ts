@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { logIndex } from '../../src/base/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { BackupFolder } from '../../src/offline/backup-folder.js';
 import { type RestoredLog, restoreFrom } from '../../src/offline/restore.js';
@@ -21,7 +20,6 @@ import {
   scratchDirectory,
   stateAfter,
 } from '../storage/fixture.js';
-import { until } from '../support/until.js';
 import { backUpRecords, StreamLog } from './backup-fixture.js';
 
 /** A log of three nodes, with a change of members in it, backed up. */
@@ -89,7 +87,7 @@ test('restoring a log that begins later begins there', async (t) => {
   assert.deepEqual(checksums(held.records), checksums(log.records));
 });
 
-test('restoring many segments brings the state of each, and their indexes', async (t) => {
+test('restoring many segments brings the state of each', async (t) => {
   const earlier = new RecordChain();
   earlier.addMany(50, { term: 2 });
   const { log, backup } = await backedUp(t, earlier.records);
@@ -108,12 +106,6 @@ test('restoring many segments brings the state of each, and their indexes', asyn
       Buffer.from(stateAfter(all.slice(0, point))),
       `${point}`,
     );
-  const everyName = { prefix: '', after: '' };
-  const first = logIndex(stored.recovered.begin.index + 1);
-  await until(
-    'the first segment has its index',
-    async () => (await stored.namespaces(first, stored.recovered.tail.index, everyName)) !== undefined,
-  );
   await close();
 });
 

@@ -21,6 +21,7 @@ test('an append that is refused is counted by its code, however it came', async 
     memberAddresses: () => [],
   };
   const events = new EventUseCases({
+    view: () => ({ cluster: undefined }),
     streams,
     calls: callsAlone(streams),
     metrics,

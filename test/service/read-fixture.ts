@@ -5,7 +5,7 @@ import { ReadSession } from '../../src/service/read/read-session.js';
 import { Reader } from '../../src/service/read/reading.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
-import { eventsOf, packBody } from '../../src/wire/index.js';
+import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
 import { newReading } from '../support/fakes/reading.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -97,6 +97,11 @@ export async function readWith(
 
 export function eventsIn(part: ReadPart, backwards: boolean): { counter: number; timestampMs: number }[] {
   if (part.kind === 'events') return part.events.map(({ id, timestampMs }) => ({ counter: id.counter, timestampMs }));
+  if (part.kind === 'gathered')
+    return eventsIn(
+      { kind: 'events', events: part.gathered.flatMap((bytes) => GatheredEvents.open(bytes).toEvents()) },
+      false,
+    );
   if (part.kind !== 'batches') return [];
   return part.batches.flatMap((bytes) => {
     const batch = readBatch(bytes, 0);

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
-import { counter, type ErrorCode, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../src/base/index.js';
+import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex } from '../../src/base/index.js';
 import { compileGlob, type Event } from '../../src/event/index.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
 import { Reader } from '../../src/service/read/reading.js';
@@ -372,22 +371,4 @@ test('a reader that stalls holds nothing meanwhile, and gets every event once', 
       }),
     ),
   );
-});
-
-test('a crowd of readers by a glob asks the index no more often at once than there is memory for', async (t) => {
-  const batches = Array.from({ length: 10 }, () => ({ namespaces: ['/a'], movesMs: 0, joins: false }));
-  const { stream } = await streamOf(batches);
-  let [running, most] = [0, 0];
-  const next = async (from: LogIndex) => {
-    most = Math.max(most, ++running);
-    await turn();
-    running--;
-    return { kind: 'records', records: [], through: from } as const;
-  };
-  t.mock.method(stream['options'].stored, 'search', () => ({ next }));
-  const reading = newReading();
-  const read = () => readWith(stream, { filter: { globs: ['/none'] } }, [], undefined, reading);
-  await Promise.all(Array.from({ length: 200 }, read));
-  const bound = LIMITS.readRecordsBytes / LIMITS.readReservationBytes + LIMITS.readersLookingAhead + 1;
-  assert.ok(most <= bound, `the index was asked ${most} times at once`);
 });

@@ -1,6 +1,6 @@
-import { FlotillaError, type LogIndex } from '../../src/base/index.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../src/base/index.js';
 import { formatEventId } from '../../src/event/index.js';
-import { type Guard, RecentEvents } from '../../src/machine/stream/index.js';
+import type { Guard } from '../../src/machine/stream/index.js';
 import type { Stream } from '../../src/stream/index.js';
 import { batchesOf, eventsOf } from '../../src/wire/index.js';
 import { admissionOf, partsOf } from './insides.js';
@@ -41,21 +41,27 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  'a condition skips the end of the log, of which there is no index yet': {
+  'a condition skips the newest applied records': {
     foundWith: 12,
     bug: {
       concernsClients: true,
       started(stream) {
-        stream['conditions']['recent'].breaking = () => new RecentEvents().breaking([]);
+        const lookup = stream['conditions'];
+        const search = lookup['newestBreaking'].bind(lookup);
+        lookup['newestBreaking'] = (condition, seen, through) =>
+          search(condition, seen, logIndex(Math.max(0, through - 8)));
       },
     },
   },
-  'a condition skips the sealed segments': {
+  'a condition skips the older records': {
     foundWith: 12,
     bug: {
       concernsClients: true,
       started(stream) {
-        stream['conditions']['newestSealed'] = () => Promise.resolve(undefined);
+        const lookup = stream['conditions'];
+        const search = lookup['newestBreaking'].bind(lookup);
+        lookup['newestBreaking'] = (condition, seen, through) =>
+          search(condition, Math.max(seen, through - 8), through);
       },
     },
   },

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
-import { actorId, counter, term } from '../../src/base/index.js';
+import { actorId, counter, seededRandom, term } from '../../src/base/index.js';
 import { BATCH_HEADER_BYTES, type NewEvent, writeBatchHeader } from '../../src/event/index.js';
 import type { RecordKind } from '../../src/machine/index.js';
-import { type LogRecord, type LogTail, packBody, sealRecord } from '../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, packBody, sealRecord, tailAfter } from '../../src/wire/index.js';
 
 export interface TestBatch {
   readonly events: readonly NewEvent[];
@@ -37,5 +37,20 @@ export function sealBatches(tail: LogTail, batches: readonly TestBatch[]): LogRe
       offset += BATCH_HEADER_BYTES + body.byteLength;
       baseCounter += count;
     }
+  });
+}
+
+/** A log of `count` records, each with ten events in random namespaces of `names`. */
+export function recordsOf(names: readonly string[], count: number): LogRecord[] {
+  const random = seededRandom(7);
+  let tail = EMPTY_LOG_TAIL;
+  return Array.from({ length: count }, () => {
+    const events = Array.from({ length: 10 }, () => ({
+      namespace: names[Math.floor(random() * names.length)] ?? '',
+      data: new Uint8Array(Math.floor(random() * 60)),
+    }));
+    const record = sealBatches(tail, [{ events }]);
+    tail = tailAfter(record);
+    return record;
   });
 }

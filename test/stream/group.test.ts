@@ -183,6 +183,8 @@ test('a link that drops what it is given does not make the leader read its disk 
     fateOf(cluster.stream(1).submit(batch(3, 100)));
     await cluster.settle();
   }
+  // The index reads these records once.
+  await cluster.advance(1);
   const before = cluster.node(1).storage.readRequests;
   await cluster.advance(100);
   assert.ok(cluster.node(1).storage.readRequests - before <= 3);

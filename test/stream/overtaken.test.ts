@@ -41,12 +41,16 @@ async function holding(t: TestContext, ...namespaces: string[]) {
     await cluster.advanceUntil('the log is cut', 20_000, () => stream.group.begin.nextCounter === first);
     await changed;
   };
-  /** One call of a method of the group stalls before or after its work, until the result is called. */
-  const stall = (when: 'before' | 'after', step: 'indexOfCounter' | 'read', onCall = 0) => {
+  /** One call of a method of the group, or one query of the index, stalls before or after its work, until the result is called. */
+  const stall = (when: 'before' | 'after', step: 'indexOfCounter' | 'read' | 'query', onCall = 0) => {
     const gate = new EventEmitter();
-    const original: (...args: never[]) => unknown = stream.group[step].bind(stream.group);
+    const target = (step === 'query' ? stream.index : stream.group) as unknown as Record<
+      typeof step,
+      (...args: never[]) => unknown
+    >;
+    const original = target[step].bind(target);
     let calls = 0;
-    t.mock.method(stream.group, step, async (...args: never[]) => {
+    t.mock.method(target, step, async (...args: never[]) => {
       if (calls++ !== onCall) return original(...args);
       const opened = once(gate, 'open');
       if (when === 'before') await opened;
@@ -88,7 +92,7 @@ test('a condition does not hold because retention takes the event that breaks it
   const { cluster, submit, append, keepFrom, stall } = await holding(t, '/a', '/a', '/b');
   // The leader reads its log for conditions now, and not at the stalled step.
   assert.equal(await append('/a', { globs: ['/a'] }), 'CONDITION_FAILED');
-  const goOn = stall('after', 'read');
+  const goOn = stall('before', 'query', 1);
   const fate = submit('/a', { globs: ['/a'], after: idOf(1) });
   await cluster.settle();
   await keepFrom(3);
@@ -97,13 +101,8 @@ test('a condition does not hold because retention takes the event that breaks it
 });
 
 test('a search for types goes on behind what retention takes meanwhile', async (t) => {
-  const { cluster, stream, submit, keepFrom, stall } = await holding(t, '/x', '/x', '/user', '/y');
-  // As if all of it stood in sealed segments: the storage in memory has no indexes.
-  const { stored } = stream['options'];
-  const { appliedIndex } = stream.state;
-  t.mock.method(stored, 'indexedThrough', () => appliedIndex);
-  t.mock.method(stored, 'newest', async () => ({ namespace: '/user', id: idOf(3) }));
-  const goOn = stall('before', 'indexOfCounter');
+  const { cluster, submit, keepFrom, stall } = await holding(t, '/x', '/x', '/user', '/y');
+  const goOn = stall('before', 'query');
   const fate = submit('/user', { globs: ['/user'], types: ['made'] });
   await cluster.settle();
   await keepFrom(3);
@@ -111,16 +110,13 @@ test('a search for types goes on behind what retention takes meanwhile', async (
   assert.equal(told(fate), 'CONDITION_FAILED');
 });
 
-test('a second look finds what was sealed since the first, although the event found then is removed', async (t) => {
+test('a second look finds what was applied since the first, although the event found then is removed', async (t) => {
   const { stream, append, keepFrom } = await holding(t, '/user');
   const conditions = compileConditions([{ globs: ['/user'] }]);
   const before = await stream['conditions'].look(conditions);
   assert.equal(before.brokenBy?.counter, 1);
   await append('/user');
   await keepFrom(2);
-  const { stored } = stream['options'];
-  t.mock.method(stored, 'indexedThrough', () => stream.state.appliedIndex);
-  t.mock.method(stored, 'newest', async () => ({ namespace: '/user', id: idOf(2) }));
   assert.equal((await stream['conditions'].look(conditions, before)).brokenBy?.counter, 2);
 });
 
@@ -141,7 +137,7 @@ test('parked events that are kept are found where retention takes older events m
 test('a list of namespaces names what is left where retention overtakes it', async (t) => {
   const { stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c', '/d');
   const goOn = stall('before', 'read');
-  const rows = fateOf(all(stream.byNamespace().list({ glob: compileGlob('/*'), after: '' })));
+  const rows = fateOf(all(stream.namespaces({ namespaces: compileGlob('/*'), after: '' })));
   await keepFrom(3);
   await goOn();
   assert.deepEqual(
@@ -164,7 +160,7 @@ test('a read and a get that retention overtakes name the first event that is lef
   for (const [at, ask] of asks.entries()) {
     const { cluster, stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c');
     // A read first looks up its last event.
-    const goOn = stall('before', 'read', at === 0 ? 1 : 0);
+    const goOn = at === 0 ? stall('before', 'read', 1) : stall('before', 'query');
     const refused = assert.rejects(ask(stream), {
       code: 'POSITION_REMOVED',
       message: new RegExp(`its first event is ${formatEventId(idOf(3))}$`),
@@ -191,10 +187,19 @@ test('a committed batch gets its receipt where retention takes it while its dead
 
 test('a group goes on where retention takes no event of it, but the record at which it stood', async (t) => {
   const { cluster, stream, append, keepFrom } = await holding(t, '/a', '/a');
-  const { group, stored, budget } = stream['options'];
+  const { group, budget } = stream['options'];
   const filter = { globs: ['/*'], exclude: [], types: [], where: [], ignoreCase: false };
   const memory = new GroupShare(budget.groupMemory);
-  const feed = new Feed({ group, stored, turns: budget.turns, memory, name: 'g', filter, position: 0, settled: [] });
+  const feed = new Feed({
+    group,
+    index: stream.index,
+    turns: budget.turns,
+    memory,
+    name: 'g',
+    filter,
+    position: 0,
+    settled: [],
+  });
   const { signal } = new AbortController();
   const read = async () => (await Promise.all([feed.read(signal), cluster.settle()]))[0];
   assert.equal((await read()).through, 2);

@@ -89,7 +89,7 @@ test('what a filter begins with holds of every namespace that it matches', () =>
     }),
     { numRuns: 2000 },
   );
-  assert.deepEqual(compileNamespaces({ globs: ['/a/b/*', '/a/**', '/c', '/c'] }).prefixes, ['/a/', '/c']);
+  assert.deepEqual(compileNamespaces({ globs: ['/a/b/*', '/a/**', '/c', '/c'] }).prefixes, ['/a/', '/c\0']);
 });
 
 test('a wrong term is refused, and named', () => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { actorId, counter } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
-import { GatheredEvents, openAllGathered, packGathered } from '../../src/wire/index.js';
+import { GatheredEvents, packGathered } from '../../src/wire/index.js';
 import { anyNewEvent, normalised } from './event-arbitrary.js';
 
 const anyEvents: fc.Arbitrary<Event[]> = fc
@@ -43,10 +43,11 @@ test('gathered events are what was packed', () => {
   fc.assert(
     fc.property(anyEvents, anyEvents, (first, second) => {
       const bytes = Buffer.concat([packGathered(first), packGathered(second)]);
-      const [one, two, ...others] = openAllGathered(bytes);
+      const one = GatheredEvents.open(bytes);
+      const two = GatheredEvents.open(bytes, one.bytes.byteLength);
       assert.deepEqual(comparable(one?.toEvents() ?? []), comparable(first));
       assert.deepEqual(comparable(two?.toEvents() ?? []), comparable(second));
-      assert.equal(others.length, 0);
+      assert.equal(one.bytes.byteLength + two.bytes.byteLength, bytes.byteLength);
       assert.equal(two?.firstCounter, second[0]?.id.counter);
       assert.equal(two?.lastCounter, second.at(-1)?.id.counter);
     }),

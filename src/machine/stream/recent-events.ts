@@ -41,7 +41,7 @@ export class RecentEvents {
   private readonly options: RecentEventsOptions;
   private parts: Part[] = [];
 
-  constructor(options: RecentEventsOptions = { partNames: 16 * 1024, keptNames: 1 }) {
+  constructor(options: RecentEventsOptions) {
     this.options = options;
   }
 

@@ -30,6 +30,8 @@ export interface AppliedStateOptions<M extends StateMachine> {
  */
 export class AppliedState<M extends StateMachine> {
   private readonly options: AppliedStateOptions<M>;
+  /** The size of the records that were applied since the start. */
+  appliedBytes = 0;
   private current: M;
   private readonly waiters: IndexWaiters;
   private settledIndex: LogIndex;
@@ -189,7 +191,10 @@ export class AppliedState<M extends StateMachine> {
 
   private apply(records: readonly LogRecord[]): void {
     const { appliedIndex } = this;
-    for (const record of records) this.current.apply(record);
+    for (const record of records) {
+      this.current.apply(record);
+      this.appliedBytes += record.bytes.byteLength;
+    }
     advanced(appliedIndex, this.appliedIndex, 'applying committed records');
   }
 }

@@ -132,6 +132,12 @@ export class HotLog {
     return hot ?? this.stored.read(from, logIndex(Math.min(to, this.cache.beginIndex - 1)), maxBytes);
   }
 
+  /** The record that holds the event with this counter, if it is in memory. */
+  cachedRecordOf(counter: Counter): LogRecord | undefined {
+    const index = this.cache.indexOfCounter(counter);
+    return index === undefined ? undefined : this.cache.get(index);
+  }
+
   /** Index of the record that holds the event with this counter; undefined where there is none. */
   async indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
     const hot = this.cache.indexOfCounter(counter);

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
 import { inTurns, type Turns } from '../../stream/index.js';
-import { eventsIn, type GatheredEvents, openingStoredBatch, positionsOf, type Selection } from '../../wire/index.js';
+import { eventsIn, openingStoredBatch, packGathered, positionsOf, type Selection } from '../../wire/index.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 
 /** So many events are decoded between two looks at the time. */
@@ -71,25 +71,15 @@ export class ReadChunks {
     return this.isFull ? this.deliver() : undefined;
   }
 
-  /** Adds a pack of which every event is wanted; as it is, where the reader takes it so. */
-  async addPack(pack: GatheredEvents): Promise<void> {
-    if (!this.plan.packed || pack.count > this.remaining) return this.addSingly(pack.events());
-    if (this.collected.packs.length === 0) await this.deliver();
-    this.collected.packs.push(pack.bytes);
-    this.added(pack.count, pack.bytes.byteLength, pack.lastCounter);
-    if (this.isFull) await this.deliver();
-  }
-
-  /** Adds events that are all wanted, in their order; undefined is one that was passed over, which takes time, too. */
-  async addSingly(events: Iterable<Event | undefined>): Promise<void> {
+  /** Adds events that are all wanted, in the order of the read. */
+  async addSingly(events: Iterable<Event>, mayPack = false): Promise<void> {
     if (this.collected.events.length === 0) await this.deliver();
     let taken = 0;
     for (const event of events) {
       if (this.isDone) return;
-      if (event !== undefined) {
-        this.collected.events.push(event);
-        this.added(1, sizeOf(event), event.id.counter, EVENT_OVERHEAD_BYTES);
-      }
+      this.collected.events.push(event);
+      this.collected.mayPack = mayPack;
+      this.added(1, sizeOf(event), event.id.counter, EVENT_OVERHEAD_BYTES);
       if (this.isFull) await this.deliver();
       if (++taken % EVENTS_AT_ONCE === 0 && this.turns.isDue) await this.turns.next();
     }
@@ -117,15 +107,20 @@ export class ReadChunks {
 
   /** Sends what has been collected; a promise where the reader's pace must be waited for. */
   flush(): Promise<void> | undefined {
-    const { batches, packs, events, bytes, count } = this.collected;
+    const { batches, mayPack, events, bytes, count } = this.collected;
     if (count === 0) return undefined;
     this.collected = nothing();
     this.sentCounter = this.lastCounter;
     this.onSent(count, bytes);
     // A part has one kind of content.
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
-    if (packs.length > 0) return this.sink.send({ kind: 'gathered', gathered: packs });
+    if (mayPack && this.canPack(events)) return this.sink.send({ kind: 'gathered', gathered: [packGathered(events)] });
     return this.sink.send({ kind: 'events', events });
+  }
+
+  private canPack(events: readonly Event[]): boolean {
+    const distance = (events.at(-1)?.id.counter ?? 0) - (events[0]?.id.counter ?? 0);
+    return this.plan.packed && !this.plan.backwards && distance < 2 ** 32;
   }
 
   /** Sends this very array, while nothing has been collected; like {@link flush}. */
@@ -167,13 +162,13 @@ export class ReadChunks {
 /** What waits to be sent: `bytes` of data, which take `messageBytes` in a message. */
 function nothing(): {
   readonly batches: Uint8Array[];
-  readonly packs: Uint8Array[];
+  mayPack: boolean;
   readonly events: Event[];
   bytes: number;
   messageBytes: number;
   count: number;
 } {
-  return { batches: [], packs: [], events: [], bytes: 0, messageBytes: 0, count: 0 };
+  return { batches: [], mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
 }
 
 async function whileNotStalled(taken: Promise<void>): Promise<void> {

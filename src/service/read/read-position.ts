@@ -1,7 +1,6 @@
 import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type EventId, formatEventId, type StoredBatch } from '../../event/index.js';
-import { notOvertaken, type Stream } from '../../stream/index.js';
-import { batchesOf } from '../../wire/index.js';
+import { type Event, type EventId, formatEventId } from '../../event/index.js';
+import { type LocatedEvent, notOvertaken, type Stream, type Turns, UNDIVIDED } from '../../stream/index.js';
 
 /** Where a read begins. */
 export interface ReadPosition {
@@ -30,26 +29,10 @@ export async function committedEnd(stream: Stream): Promise<CommittedEnd> {
 /** The counter of the last event at or before a committed index; 0 where there is none. */
 export async function lastCounterAt(stream: Stream, index: LogIndex): Promise<Counter> {
   if (index === stream.group.begin.index) return counter(stream.group.begin.nextCounter - 1);
+  if (index === stream.state.appliedIndex) return counter(stream.state.nextCounter - 1);
   if (index === stream.group.tail.index) return counter(stream.group.tail.nextCounter - 1);
   const [record] = await stream.group.read(index, index, LIMITS.readChunkBytes);
   return counter(record === undefined ? 0 : record.firstCounter + record.eventCount - 1);
-}
-
-export interface StoredEvent {
-  readonly id: EventId;
-  /** The record that holds it. */
-  readonly index: LogIndex;
-  readonly batch: StoredBatch;
-}
-
-/** The committed event with this counter; undefined where there is none, or none any more. */
-export async function locate(stream: Stream, sought: Counter): Promise<StoredEvent | undefined> {
-  if (sought < stream.first.firstCounter) return undefined;
-  const index = await stream.group.indexOfCounter(sought);
-  if (index === undefined || index > stream.group.commitIndex) return undefined;
-  const [record] = await stream.group.read(index, index, LIMITS.readChunkBytes);
-  const batch = record && batchesOf(record).find(({ header }) => sought < header.baseCounter + header.count);
-  return batch && { id: { counter: sought, actor: batch.header.actor }, index, batch };
 }
 
 /** An event that a read begins or ends with, or right beside. */
@@ -87,10 +70,11 @@ export async function endPosition(
   return { index, beforeCounter: bound.included ? bound.id.counter + 1 : bound.id.counter };
 }
 
-/** The committed event with this id, for a caller that asked for it by `field`. */
-export async function eventAt(stream: Stream, id: EventId, field: string): Promise<StoredEvent> {
-  const found = await find(stream, id, field);
+/** The committed event with this id. `field` names the argument in errors. */
+export async function eventAt(stream: Stream, id: EventId, field: string, turns: Turns = UNDIVIDED): Promise<Event> {
+  const found = await notOvertaken(stream.group, () => stream.events.get(id.counter, turns));
   if (found?.id.actor === id.actor) return found;
+  if (id.counter < stream.first.firstCounter) throw await removed(stream, `${field}: ${formatEventId(id)}`);
   throw noSuchEvent(id, field);
 }
 
@@ -101,7 +85,7 @@ export function noSuchEvent(id: EventId, field: string): FlotillaError {
 /**
  * That there is no such event is final, so it is said only where a majority has confirmed that this node is not behind.
  */
-async function requireEvent(stream: Stream, bound: EventBound): Promise<StoredEvent> {
+async function requireEvent(stream: Stream, bound: EventBound): Promise<LocatedEvent> {
   const { id, field } = bound;
   let found = await find(stream, id, field);
   if (found === undefined) {
@@ -117,8 +101,8 @@ async function requireEvent(stream: Stream, bound: EventBound): Promise<StoredEv
 }
 
 /** The event with that counter, of whichever actor; undefined where there is none yet. Throws where it is removed. */
-async function find(stream: Stream, id: EventId, field: string): Promise<StoredEvent | undefined> {
-  const found = await notOvertaken(stream.group, () => locate(stream, id.counter));
+async function find(stream: Stream, id: EventId, field: string): Promise<LocatedEvent | undefined> {
+  const found = await notOvertaken(stream.group, () => stream.events.locate(id.counter));
   if (found !== undefined || id.counter > firstPosition(stream).afterCounter) return found;
   throw await removed(stream, `${field}: ${formatEventId(id)}`);
 }
@@ -160,7 +144,7 @@ export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: num
 
 /** `what` lies before the stream's begin. */
 export async function removed(stream: Stream, what: string): Promise<FlotillaError> {
-  const first = await notOvertaken(stream.group, () => locate(stream, stream.first.firstCounter));
+  const first = await notOvertaken(stream.group, () => stream.events.locate(stream.first.firstCounter));
   const there = first === undefined ? 'it has no event now' : `its first event is ${formatEventId(first.id)}`;
   return new FlotillaError('POSITION_REMOVED', `${what} is not kept any more: ${there}`);
 }

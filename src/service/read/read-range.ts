@@ -1,7 +1,14 @@
-import { assert, FlotillaError, LIMITS, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
-import type { StoredBatch } from '../../event/index.js';
-import { inTurns, type Stream } from '../../stream/index.js';
-import { batchesOf, type Filter, type LogRecord, type Selection, selectingEvents } from '../../wire/index.js';
+import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
+import type { Event, StoredBatch } from '../../event/index.js';
+import { inTurns, type LogMatches, type Search, type Stream, selected } from '../../stream/index.js';
+import {
+  batchesOf,
+  type Filter,
+  type LogRecord,
+  positionsOf,
+  type Selection,
+  selectingEvents,
+} from '../../wire/index.js';
 import { endPosition, firstPosition, lastCounterAt, startPosition } from './read-position.js';
 import type { ReadPlan } from './read-request.js';
 import type { Reader } from './reading.js';
@@ -48,8 +55,8 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
     const afterCounter = Math.max(range.afterCounter, await lastCounterAt(stream, end));
     return { ...range, first: logIndex(Math.max(range.first, end + 1)), afterCounter };
   }
-  if (plan.last === Number.POSITIVE_INFINITY) return range;
-  return await reader.withRecords(() => lastOf(stream, range, plan.last, reader));
+  if (plan.last === Number.POSITIVE_INFINITY || plan.latest !== undefined) return range;
+  return await reader.step(() => lastOf(stream, range, plan.last, reader));
 }
 
 /**
@@ -75,85 +82,54 @@ export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection>
   return selectingEvents(batch, range.filter, range.afterCounter, range.beforeCounter);
 }
 
-/** The end of a range: it begins with the last `count` of its events. */
+/** Narrows a range to its last `count` events. */
 async function lastOf(stream: Stream, range: ReadRange, count: number, reader: Reader): Promise<ReadRange> {
-  let missing = count;
-  for await (const record of backwardRecords(stream, range, reader)) {
-    for (const batch of batchesIn(range, record).reverse()) {
-      if (reader.isDue) await reader.next();
-      const selection = await inTurns(reader, selecting(range, batch));
-      const { baseCounter, count: events } = batch.header;
-      const selected = selection === 'all' ? events : selection === 'none' ? 0 : selection.length;
-      if (selected < missing) {
-        missing -= selected;
-        continue;
-      }
-      const position = typeof selection === 'string' ? events - missing : (selection.at(-missing) ?? 0);
-      return { ...range, first: record.index, afterCounter: baseCounter + position - 1 };
-    }
-  }
-  return range;
-}
-
-/** So many records are asked for at first: what the newest few events need is read at once. */
-const FIRST_WINDOW = 16;
-
-/**
- * The records of a range, newest first. The log is read forward, a window at a time that ends where the one before it
- * began. It grows while what it held was far smaller than a chunk, and shrinks where it does not fit into one, so
- * neither many small records nor a few large ones cost much memory.
- */
-export async function* backwardRecords(
-  stream: Stream,
-  range: { readonly first: LogIndex; readonly last: LogIndex },
-  reader: Reader,
-): AsyncGenerator<LogRecord, void, undefined> {
-  let size = FIRST_WINDOW;
-  for (let to = range.last; to >= Math.max(range.first, stream.group.begin.index + 1); ) {
+  const search = stream.search(range.filter.namespaces, { backwards: true, limit: count, turns: reader });
+  for (let missing = count, { last } = range; ; ) {
     reader.requireThere();
-    const from = logIndex(Math.max(range.first, stream.group.begin.index + 1, to - size + 1));
-    const window = await readWindow(stream, from, to);
-    if (window === undefined) {
-      // A single record that is still there is always had: asking for it again and again would go on for ever.
-      assert(
-        from < to || to <= stream.group.begin.index,
-        `record ${to} could not be read alone, and the log begins after ${stream.group.begin.index}`,
-      );
-      size = Math.max(1, Math.floor(size / 4));
-      continue;
-    }
-    yield* window.records.reverse();
-    to = logIndex(from - 1);
-    if (window.bytes < LIMITS.readChunkBytes / 4) size *= 2;
+    const found = await stepBack(stream, search, range.first, last);
+    if (found === undefined) return range;
+    const counters = await inTurns(reader, countersIn(range, found));
+    const first = counters.at(-missing);
+    if (first !== undefined)
+      return { ...range, first: found.through, afterCounter: Math.max(first, stream.first.firstCounter) - 1 };
+    missing -= counters.length;
+    last = logIndex(found.through - 1);
   }
 }
 
-/**
- * All records from `from` to `to`; undefined where several do not fit into one chunk, the oldest were given up
- * meanwhile, or one of several is damaged: what is newer than the damage is served.
- */
-async function readWindow(
+function* countersIn(range: ReadRange, found: LogMatches): Work<number[]> {
+  if (found.kind === 'events') return (yield* eventsIn(range, found)).map(({ id }) => id.counter);
+  const counters: number[] = [];
+  for (const batch of found.records.flatMap((record) => batchesIn(range, record))) {
+    const { baseCounter, count } = batch.header;
+    for (const position of positionsOf(yield* selecting(range, batch), count)) counters.push(baseCounter + position);
+    yield;
+  }
+  return counters;
+}
+
+/** The events from the index that belong to the range. */
+export function* eventsIn(range: ReadRange, found: LogMatches & { readonly kind: 'events' }): Work<Event[]> {
+  const events = yield* selected(found, range.filter, range.afterCounter);
+  return events.filter(({ id }) => id.counter < range.beforeCounter);
+}
+
+/** One step of a backward search. Returns undefined at the start of the range, or of what retention has left of it. */
+export async function stepBack(
   stream: Stream,
-  from: LogIndex,
-  to: LogIndex,
-): Promise<{ records: LogRecord[]; bytes: number } | undefined> {
-  const records: LogRecord[] = [];
-  let bytes = 0;
-  // Where the window is partly in memory, it takes two reads.
-  for (let next = from; next <= to; next = logIndex(next + 1)) {
-    if (bytes >= LIMITS.readChunkBytes || next <= stream.group.begin.index) return undefined;
+  search: Search,
+  first: LogIndex,
+  last: LogIndex,
+): Promise<LogMatches | undefined> {
+  for (;;) {
+    const from = logIndex(Math.max(first, stream.group.begin.index + 1));
+    if (from > last) return undefined;
     try {
-      for (const record of await stream.group.read(next, to, LIMITS.readChunkBytes - bytes)) {
-        records.push(record);
-        bytes += record.bytes.byteLength;
-        next = record.index;
-      }
+      return await search.next(from, last);
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
-      if (error.code === 'DATA_LOSS' && from < to) return undefined;
-      // It was given up while it was read.
-      if (error.code !== 'POSITION_REMOVED') throw error;
+      const isRemoved = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
+      if (!isRemoved || from > stream.group.begin.index) throw error;
     }
   }
-  return { records, bytes };
 }

@@ -38,7 +38,7 @@ export interface ReadRequest {
   readonly limit?: number;
   /** Begin with the last so many of the selected events. */
   readonly last?: number;
-  /** Select only the newest event of each namespace. Bounds, types and `where` then filter those events. */
+  /** Select only the newest event of each namespace. It is the newest up to `endAt` and `untilMs`, if given. */
   readonly latest?: boolean;
   /** Go on with new events after the end of the stream … */
   readonly tail?: boolean;
@@ -59,6 +59,8 @@ export interface ReadPlan
     Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
   > {
   readonly checkpoints: boolean;
+  /** Set in a `latest` read. There, `endBefore` only drops results, so that a backward read can resume. */
+  readonly latest: { readonly before: EventBound | undefined } | undefined;
   readonly filter: Filter;
   /** Equal only for filters that select the same. */
   readonly filterKey: string;
@@ -81,10 +83,15 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
   const { incarnation = '', filter = {}, backwards = false, tail = false, fromNow = false, packed = false } = request;
   requireIncarnation(stream, incarnation);
   if (request.channel) checkChannelName(request.channel, 'channel');
+  const selection = filterFor(filter, scope);
+  const before = boundOf(request.endBefore, false, 'end_before');
+  const latest = request.latest === true ? { before } : undefined;
   return {
-    ...filterFor(filter, scope),
+    filter: selection.filter,
+    filterKey: selection.filterKey,
+    latest,
     start: boundOf(request.startAfter, false, 'start_after') ?? boundOf(request.startAt, true, 'start_at'),
-    end: boundOf(request.endBefore, false, 'end_before') ?? boundOf(request.endAt, true, 'end_at'),
+    end: (latest ? undefined : before) ?? boundOf(request.endAt, true, 'end_at'),
     sinceMs: timeOf(request.sinceMs, 'since_ms') ?? 0,
     untilMs: timeOf(request.untilMs, 'until_ms') ?? Number.POSITIVE_INFINITY,
     backwards,
@@ -101,11 +108,11 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
 
 /** What contradicts itself, with what the reader is told. */
 function checkCombination(request: ReadRequest): void {
-  const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0 } = request;
+  const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0, latest = false } = request;
   const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
   const contradictions: readonly (readonly [holds: boolean, why: string])[] = [
     [startAfter !== '' && startAt !== '', 'start_at: give either start_after or start_at'],
-    [endBefore !== '' && endAt !== '', 'end_at: give either end_before or end_at'],
+    [endBefore !== '' && endAt !== '' && !latest, 'end_at: give either end_before or end_at'],
     [tail && endBefore !== '', 'end_before: a tail has no end; leave out one of the two'],
     [tail && endAt !== '', 'end_at: a tail has no end; leave out one of the two'],
     [tail && untilMs !== undefined, 'until_ms: a tail has no end; leave out one of the two'],
@@ -113,6 +120,7 @@ function checkCombination(request: ReadRequest): void {
     [backwards && last !== 0, 'last: backwards, limit says how many; use that'],
     [channel !== '' && hasTerms(filter), 'channel: it says which events; leave out the glob and the filter'],
     [fromNow && !tail, 'from_now: there is nothing to read from now on without tail'],
+    [fromNow && latest, 'latest: cannot be combined with from_now, which skips all stored events'],
     [nonDurable && !tail, 'non_durable: what is not stored comes only to a tail; ask for one'],
     [fromNow && last !== 0, 'last: nothing comes before from_now; leave out one of the two'],
   ];

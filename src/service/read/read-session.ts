@@ -1,11 +1,20 @@
-import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
-import type { Event, EventId } from '../../event/index.js';
+import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { type EventId, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
-import { type GlobReads, inTurns, type Listener, type LogMatches, type Stream } from '../../stream/index.js';
-import type { GatheredEvents, LogRecord } from '../../wire/index.js';
+import { inTurns, type Listener, type LogMatches, type Search, type Stream } from '../../stream/index.js';
+import type { LogRecord } from '../../wire/index.js';
+import { LatestEvents, lastOfLatest } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
-import { type CommittedEnd, committedEnd, keptFrom, lastCounterAt, locate, removed } from './read-position.js';
-import { backwardRecords, batchesIn, type ReadRange, resolveRange, selecting } from './read-range.js';
+import {
+  type CommittedEnd,
+  committedEnd,
+  type EventBound,
+  endPosition,
+  keptFrom,
+  lastCounterAt,
+  removed,
+} from './read-position.js';
+import { batchesIn, eventsIn, type ReadRange, resolveRange, selecting, stepBack } from './read-range.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 import type { Reader } from './reading.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
@@ -18,7 +27,7 @@ export class ReadSession {
   private readonly reader: Reader;
   private readonly tails: SharedTails;
   private readonly chunks: ReadChunks;
-  private readonly matching: GlobReads;
+  private readonly matching: Search;
   /** The record of the first event that was not sent. */
   private at = logIndex(0);
   /** The counter of the last checkpoint that was sent. */
@@ -40,7 +49,11 @@ export class ReadSession {
     this.sink = sink;
     this.reader = reader;
     this.tails = tails;
-    this.matching = stream.byNamespace(reader).matching(plan.filter.namespaces, () => reader.mayLookAhead);
+    this.matching = stream.search(plan.filter.namespaces, {
+      backwards: plan.backwards,
+      limit: plan.limit,
+      turns: reader,
+    });
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
   }
 
@@ -50,6 +63,7 @@ export class ReadSession {
     const end = await this.findEnd();
     if (reader.isDue) await reader.next();
     const range = await resolveRange(stream, plan, end.index, reader);
+    const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
     await this.sink.send({
       kind: 'started',
       incarnation: stream.group.incarnation,
@@ -57,7 +71,7 @@ export class ReadSession {
       confirmed: end.confirmed,
     });
     try {
-      await this.send(range);
+      await this.send(range, latest);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       // What stands before damage is served.
@@ -67,10 +81,12 @@ export class ReadSession {
     }
   }
 
-  private async send(range: ReadRange): Promise<void> {
+  private async send(range: ReadRange, latest: LatestEvents | undefined): Promise<void> {
     const { plan } = this;
-    if (plan.backwards) return await this.sendBackwards(range);
-    const next = await this.reader.catchUp(() => this.sendThrough(range, range.first, range.last));
+    let next = logIndex(Math.max(range.first, range.last + 1));
+    if (latest !== undefined) await this.sendLatest(latest);
+    else if (plan.backwards) await this.sendBackwards(range);
+    else next = await this.sendThrough(range, range.first, range.last);
     if (!plan.tail || this.chunks.isDone) return;
     const follow = async (listener?: Listener): Promise<void> => {
       await this.sink.send({ kind: 'caught-up' });
@@ -94,15 +110,15 @@ export class ReadSession {
    * behind; and one that leaves out what there is, or most of it, has to know that.
    */
   private async isLocalEnough(): Promise<boolean> {
-    const { consistency, tail, fromNow, last, start } = this.plan;
+    const { consistency, tail, fromNow, last, latest, start } = this.plan;
     if (consistency !== 'default') return consistency === 'local';
-    if (!tail || fromNow || last !== Number.POSITIVE_INFINITY) return false;
+    if (!tail || fromNow || latest !== undefined || last !== Number.POSITIVE_INFINITY) return false;
     return start === undefined || start.id.counter <= (await lastCounterAt(this.stream, this.stream.group.commitIndex));
   }
 
   private async endId(end: LogIndex): Promise<EventId | undefined> {
     const last = await lastCounterAt(this.stream, end);
-    const event = last === 0 ? undefined : await locate(this.stream, last);
+    const event = last === 0 ? undefined : await this.stream.events.locate(last);
     return event?.id;
   }
 
@@ -138,11 +154,10 @@ export class ReadSession {
   /** One step; returns the index to go on from. */
   private async sendSome(range: ReadRange, next: LogIndex, last: LogIndex): Promise<LogIndex> {
     this.at = next;
-    const found = await this.matching.next(next, last);
-    this.reader.hold(bytesOf(found));
-    if (found.kind === 'records') for (const record of found.records) await this.sendRecord(range, record);
-    else if (found.ordered) for (const pack of found.gathered) await this.sendPacks(range, [pack]);
-    else await this.sendPacks(range, found.gathered);
+    // Events from the index carry no log time, so a tail that starts at a time checks each new record itself.
+    const mustScan = this.plan.sinceMs > 0 && last > range.last;
+    const found = await (mustScan ? this.matching.scan({ from: next, to: last }) : this.matching.next(next, last));
+    await this.sendMatches(range, found);
     return advanced(next, logIndex(found.through + 1), 'a read');
   }
 
@@ -152,14 +167,14 @@ export class ReadSession {
    */
   private async untilStalled(step: () => Promise<LogIndex>): Promise<LogIndex> {
     try {
-      return await this.reader.withRecords(async () => {
+      return await this.reader.step(async () => {
         const next = await step();
         await this.chunks.deliver();
         return next;
       });
     } catch (error) {
       if (!(error instanceof ReaderStalled)) throw error;
-      await this.matching.forget();
+      this.matching.forget();
       await error.taken;
       return this.at;
     }
@@ -175,20 +190,48 @@ export class ReadSession {
   }
 
   private async sendBackwards(range: ReadRange): Promise<void> {
-    for (let { last } = range; last >= range.first; )
-      last = await this.untilStalled(() => this.sendSomeBackwards({ ...this.restOf(range), last }));
+    for (let { last } = range; last >= range.first && !this.chunks.isDone; ) {
+      this.reader.requireThere();
+      if (this.reader.isDue) await this.reader.next();
+      last = await this.untilStalled(() => this.sendSomeBackwards(this.restOf(range), last));
+    }
   }
 
-  /** Goes through to the end of the read, which is before its first record. */
-  private async sendSomeBackwards(range: ReadRange): Promise<LogIndex> {
-    for await (const record of backwardRecords(this.stream, range, this.reader)) {
-      this.reader.hold(Math.max(LIMITS.readChunkBytes, record.bytes.byteLength));
-      // What retention has removed meanwhile is not there any more: the read ends where the stream begins by now.
-      const { firstCounter } = this.stream.first;
-      await this.sendRecord({ ...range, afterCounter: Math.max(range.afterCounter, firstCounter - 1) }, record);
-      if (this.chunks.isDone) break;
+  /** One step; returns the index to continue from. */
+  private async sendSomeBackwards(range: ReadRange, last: LogIndex): Promise<LogIndex> {
+    this.at = last;
+    const found = await stepBack(this.stream, this.matching, range.first, last);
+    if (found === undefined) return logIndex(range.first - 1);
+    // Retention may have moved the start of the stream, where a backward read ends.
+    const afterCounter = Math.max(range.afterCounter, this.stream.first.firstCounter - 1);
+    await this.sendMatches({ ...range, afterCounter }, found);
+    return logIndex(found.through - 1);
+  }
+
+  private async latestIn(range: ReadRange, before: EventBound | undefined): Promise<LatestEvents> {
+    const { stream, reader } = this;
+    const { last: count, backwards } = this.plan;
+    const { beforeCounter } = before === undefined ? range : await endPosition(stream, before);
+    let bounds = { afterCounter: range.afterCounter, beforeCounter };
+    if (count < Number.POSITIVE_INFINITY) bounds = await lastOfLatest(stream, range, reader, { bounds, count });
+    return new LatestEvents(stream, range, reader, { bounds, backwards });
+  }
+
+  private async sendLatest(latest: LatestEvents): Promise<void> {
+    const { chunks, reader, plan } = this;
+    while (!chunks.isDone && (await latest.hasMore())) {
+      reader.requireThere();
+      let taken: number[] = [];
+      await this.untilStalled(async () => {
+        await reader.reserve();
+        const events = await latest.take(plan.limit);
+        reader.hold(events.reduce((sum, event) => sum + sizeOf(event), 0));
+        taken = events.map(({ id }) => id.counter);
+        await chunks.addSingly(events, true);
+        return this.at;
+      });
+      latest.putBack(taken.slice(taken.indexOf(chunks.lastCounter ?? 0) + 1));
     }
-    return logIndex(range.first - 1);
   }
 
   private async follow(range: ReadRange, first: LogIndex, listener?: Listener, fanOut?: FanOut): Promise<void> {
@@ -226,7 +269,7 @@ export class ReadSession {
     if (passed <= known) return;
     this.checkpoint = passed;
     // Any actor will do for the last event that was removed.
-    const id = (await locate(stream, passed))?.id ?? { counter: passed, actor: group.self };
+    const id = (await stream.events.locate(passed))?.id ?? { counter: passed, actor: group.self };
     await this.sink.send({ kind: 'checkpoint', id });
   }
 
@@ -237,25 +280,15 @@ export class ReadSession {
       await sink.send({ kind: 'non-durable', ...heard });
   }
 
-  /** Where the events of packs may lie among each other's, or are asked about one by one, they go out so. */
-  private async sendPacks(range: ReadRange, packs: readonly GatheredEvents[]): Promise<void> {
-    const [pack] = packs;
-    const { condition } = range.filter;
-    if (condition !== undefined) {
-      const wanted: (Event | undefined)[] = [];
-      for (const event of eventsOfPacks(range, packs))
-        wanted.push(event !== undefined && (await inTurns(this.reader, condition(event))) ? event : undefined);
-      return await this.chunks.addSingly(wanted);
+  private async sendMatches(range: ReadRange, found: LogMatches): Promise<void> {
+    const { backwards } = this.plan;
+    if (found.kind === 'events') {
+      this.reader.hold(found.bytes);
+      const events = await inTurns(this.reader, eventsIn(range, found));
+      return await this.chunks.addSingly(backwards ? events.reverse() : events, true);
     }
-    if (
-      pack !== undefined &&
-      packs.length === 1 &&
-      pack.firstCounter > range.afterCounter &&
-      pack.lastCounter < range.beforeCounter
-    ) {
-      return await this.chunks.addPack(pack);
-    }
-    await this.chunks.addSingly(eventsOfPacks(range, packs));
+    this.reader.hold(found.records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0));
+    for (const record of backwards ? found.records.toReversed() : found.records) await this.sendRecord(range, record);
   }
 
   private async sendRecord(range: ReadRange, record: LogRecord): Promise<void> {
@@ -279,25 +312,3 @@ export class ReadSession {
 
 /** So much of a log is selected from between two looks at the time; the worst glob takes a millisecond for it. */
 const BYTES_AT_ONCE = 8 * 1024;
-
-function bytesOf(found: LogMatches): number {
-  const parts = found.kind === 'records' ? found.records : found.gathered;
-  return parts.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-}
-
-/** The events of a range out of several packs, by their counters; undefined for an event outside of it. */
-function* eventsOfPacks(range: ReadRange, packs: readonly GatheredEvents[]): Generator<Event | undefined, void, void> {
-  const heads = new MinHeap<{ readonly event: Event; readonly rest: Iterator<Event> }>(
-    (left, right) => left.event.id.counter - right.event.id.counter,
-  );
-  const push = (rest: Iterator<Event>): void => {
-    const { value: event, done } = rest.next();
-    if (done !== true) heads.push({ event, rest });
-  };
-  for (const pack of packs) push(pack.events());
-  for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
-    const { id } = head.event;
-    yield id.counter > range.afterCounter && id.counter < range.beforeCounter ? head.event : undefined;
-    push(head.rest);
-  }
-}

@@ -28,8 +28,6 @@ export class Reading {
   readonly records: Allowance;
   /** Lists of namespaces and traces that are being made. */
   readonly lists: Allowance;
-  /** Readers that go through what was there when they began. */
-  catchingUp = 0;
   private open = 0;
 
   constructor(newAllowance: NewAllowance) {
@@ -75,7 +73,7 @@ export class Reader implements Turns {
   private readonly reading: Reading;
   /** Its part of the memory for records. */
   private heldBytes = 0;
-  private isCatchingUp = false;
+  private mayReserve = false;
 
   constructor(reading: Reading, signal: AbortSignal) {
     this.reading = reading;
@@ -95,43 +93,46 @@ export class Reader implements Turns {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader is gone');
   }
 
-  /**
-   * What is read ahead lies outside of the memory for records, and its files are read by the threads that sync the log:
-   * thousands of readers would keep every producer waiting.
-   */
-  get mayLookAhead(): boolean {
-    return this.isCatchingUp && this.reading.catchingUp <= LIMITS.readersLookingAhead;
+  /** Runs one read of records with as much memory as it may need; {@link hold} reports how much it used. */
+  withRecords<Result>(read: () => Promise<Result>): Promise<Result> {
+    return this.step(() => this.reserve()?.then(read) ?? read());
   }
 
-  /** Runs the part of a read that goes through what is there already. */
-  async catchUp<Result>(read: () => Promise<Result>): Promise<Result> {
-    this.isCatchingUp = true;
-    this.reading.catchingUp++;
+  /** Runs a read that is usually small, and that calls {@link reserve} if it is not. */
+  async step<Result>(read: () => Promise<Result>): Promise<Result> {
+    this.mayReserve = true;
     try {
       return await read();
     } finally {
-      this.isCatchingUp = false;
-      this.reading.catchingUp--;
+      this.mayReserve = false;
+      this.hold(0);
     }
   }
 
-  /** Runs one read of records with as much memory as it may need; {@link hold} says what it did. */
-  async withRecords<Result>(read: () => Promise<Result>): Promise<Result> {
-    // Only where it has to be waited for.
-    const pending = this.reading.records.take(LIMITS.readReservationBytes, this.signal);
-    if (pending !== undefined) await pending;
-    this.heldBytes = LIMITS.readReservationBytes;
+  /** Takes the memory for one read of records, once per step. Returns a promise if it must wait. */
+  reserve(): Promise<void> | undefined {
+    if (!this.mayReserve) return undefined;
+    this.mayReserve = false;
+    const taken = (): undefined => {
+      this.heldBytes += LIMITS.readReservationBytes;
+    };
+    return this.reading.records.take(LIMITS.readReservationBytes, this.signal)?.then(taken) ?? taken();
+  }
+
+  /** Runs a listing of namespaces. A node runs only a few at a time. */
+  async withListing(list: () => Promise<void>): Promise<void> {
+    await this.reading.lists.take(1, this.signal);
     try {
-      return await read();
+      await list();
     } finally {
-      this.hold(0);
+      this.reading.lists.give(1);
     }
   }
 
   /** The records turned out to be so large. */
   hold(bytes: number): void {
     if (bytes > this.heldBytes) this.reading.records.takeMore(bytes - this.heldBytes);
-    else this.reading.records.give(this.heldBytes - bytes);
+    else if (bytes < this.heldBytes) this.reading.records.give(this.heldBytes - bytes);
     this.heldBytes = bytes;
   }
 }

@@ -1,10 +1,12 @@
 import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
-import { inTurns, type OpenedProducer, type Stream } from '../../stream/index.js';
+import { VERSION_4 } from '../../machine/index.js';
+import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { eventIn, openingStoredBatch, type proto } from '../../wire/index.js';
+import type { proto } from '../../wire/index.js';
 import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import { countEvents } from '../auth/rate-limits.js';
+import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
 import {
   arrivedBatch,
@@ -44,6 +46,7 @@ export interface EventUseCasesOptions {
   readonly reading: Reading;
   readonly intake: Intake;
   readonly calls: Calls;
+  readonly view: () => Pick<MembersView, 'cluster'>;
   readonly onSubscribed?: OnSubscribed | undefined;
   readonly onBatchFailed?: OnBatchFailed | undefined;
 }
@@ -85,7 +88,14 @@ export class EventUseCases {
     this.nonDurable = new NonDurableEvents(options);
     this.openAtLeader = leader.define({ name: 'events.openProducer', action: 'append', run: openProducer });
     this.get = anywhere.answering('events.get', (...call) => this.getHere(...call));
-    const read = anywhere.sending('events.read', (...call) => this.readHere(...call));
+    const routed = anywhere.sending<ReadRequest, ReadPart>('events.read', (...call) => this.readHere(...call));
+    // The read may be forwarded, and an older node would ignore `latest`.
+    const read: Sending<ReadRequest, ReadPart> = (caller, request, sink, signal) =>
+      request.latest === true
+        ? requireCluster(options.view())
+            .requireVersion(VERSION_4, 'latest')
+            .then(() => routed(caller, request, sink, signal))
+        : routed(caller, request, sink, signal);
     this.readInto = options.onSubscribed === undefined ? read : tellingOfTails(options.onSubscribed, read);
     relayed.answerTo(APPEND, async (caller, relay) => {
       await relay.send(await this.append(caller, arrivedBatch(relay.call.request as PassedOnBatch, relay)));
@@ -231,11 +241,6 @@ export async function getEvent(request: GetRequest, stream: Stream, reader: Read
 
 /** The committed event of this id, as this node knows it. */
 export async function readEvent(id: EventId, stream: Stream, reader: Reader): Promise<Event> {
-  return await reader.withRecords(async () => {
-    if (reader.isDue) await reader.next();
-    const { batch } = await eventAt(stream, id, 'id');
-    reader.hold(batch.bytes.byteLength);
-    const body = await inTurns(reader, openingStoredBatch(batch));
-    return eventIn(batch, body, id.counter - batch.header.baseCounter);
-  });
+  if (reader.isDue) await reader.next();
+  return await reader.step(() => eventAt(stream, id, 'id', reader));
 }

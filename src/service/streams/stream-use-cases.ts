@@ -1,13 +1,5 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import {
-  compileGlob,
-  DEFAULT_GLOB,
-  DEFAULT_STREAM,
-  type EventId,
-  type Glob,
-  type NamespaceFilter,
-  narrowed,
-} from '../../event/index.js';
+import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, narrowed } from '../../event/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,
@@ -18,7 +10,7 @@ import {
 import { type NamespaceCount, notOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
-import { committedEnd, locate } from '../read/read-position.js';
+import { committedEnd } from '../read/read-position.js';
 import { Reader, type Reading } from '../read/reading.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
@@ -150,12 +142,13 @@ export class StreamUseCases {
       const { after = '', limit = 0 } = request;
       const stream = await findStream(streams, request.stream);
       if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
-      const glob = globFor(request.glob, scope);
+      const glob = compileGlob(request.glob || DEFAULT_GLOB);
+      const namespaces = scope === undefined ? glob : narrowed(glob, scope);
       // A node that holds an older log than the others may list what they gave up: a majority has what is listed.
       await committedEnd(stream);
       await reading.lists.take(1, signal);
       try {
-        yield* pagesOf(stream.byNamespace(new Reader(reading, signal)).list({ glob, after }), limit);
+        yield* pagesOf(stream.namespaces({ namespaces, after }, new Reader(reading, signal)), limit);
       } finally {
         reading.lists.give(1);
       }
@@ -171,7 +164,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
     const { nextCounter, timeMs, settings = {}, validation } = stream.state;
     const { firstCounter } = stream.first;
     const idOf = async (sought: number): Promise<EventId | undefined> =>
-      firstCounter < nextCounter ? (await locate(stream, counter(sought)))?.id : undefined;
+      firstCounter < nextCounter ? (await stream.events.locate(counter(sought)))?.id : undefined;
     return {
       // The cluster's first leader has to make the catalogue.
       name: catalogue.entryOf(stream.group.id)?.name ?? DEFAULT_STREAM,
@@ -204,12 +197,6 @@ function replicasOf({ group }: Stream): proto.Replica[] {
 }
 
 /** What a caller lists that may not see all namespaces is among its own. */
-function globFor(pattern: string | undefined, scope: NamespaceFilter | undefined): Glob {
-  const glob = compileGlob(pattern || DEFAULT_GLOB);
-  if (scope === undefined) return glob;
-  return { ...glob, ...narrowed(glob, scope), everything: false };
-}
-
 /** `limit`: of all pages together; 0: none. */
 async function* pagesOf(
   rows: AsyncIterable<NamespaceCount>,

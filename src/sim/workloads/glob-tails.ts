@@ -117,7 +117,7 @@ class GlobTail {
   }
 
   private async followAt(stream: Stream, host: SimulatedHost, signal: AbortSignal): Promise<void> {
-    const reads = stream.byNamespace().matching(this.glob, () => true);
+    const reads = stream.search(this.glob);
     while (!signal.aborted) {
       await stream.arrivals.reached(this.next, signal);
       if (signal.aborted) return;
@@ -149,8 +149,7 @@ class GlobTail {
 
   private eventsIn(found: LogMatches): Event[] {
     if (found.kind === 'records') return found.records.flatMap((record) => matchesIn(record, this.glob));
-    const events = found.gathered.flatMap((pack) => pack.toEvents());
-    return found.ordered ? events : events.sort((left, right) => left.id.counter - right.id.counter);
+    return [...found.events];
   }
 
   private below(count: number): number {

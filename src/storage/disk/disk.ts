@@ -31,9 +31,21 @@ export interface Disk {
   openDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase>;
   /** Whether a database holds nothing, as far as its files tell without opening it; also where there is none. */
   databaseIsEmpty(path: string): Promise<boolean>;
+  /** Prepares point reads of a closed database, if its files allow that. The reader holds no file open. */
+  openReader?(path: string): Promise<DatabaseReader | undefined>;
+  /** The paths are those of the host, so other threads can open them. */
+  readonly isOfHost?: boolean;
+}
+
+export type FileSystem = Omit<Disk, 'createDatabase' | 'openDatabase' | 'databaseIsEmpty'>;
+
+export interface DatabaseReader {
+  get(index: number): Promise<Uint8Array | undefined>;
 }
 
 export interface FileOptions {
+  /** Reads are small and usually hit the page cache, so they may run on the event loop. */
+  readonly hasSmallReads?: boolean;
   /** After a crash, a start needs space to write once more what is in it. */
   readonly isJournal?: boolean;
 }

@@ -27,7 +27,10 @@ export class FormatReader {
 
   /** Bytes behind their number. */
   prefixed(): Uint8Array {
-    const length = this.varint();
+    return this.take(this.varint());
+  }
+
+  take(length: number): Uint8Array {
     const taken = this.bytes.subarray(this.at, this.at + length);
     if (taken.byteLength < length) throw new RangeError(`${length} bytes at ${this.at} reach past the end`);
     this.at += length;

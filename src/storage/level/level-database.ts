@@ -1,8 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore } from '../../raft-group/index.js';
-import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn } from '../disk/index.js';
+import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn, pooledReads } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 import { requireLosslessRecovery } from './recovery-check.js';
 import { type Hole, inspect, without } from './table-check.js';
@@ -125,7 +124,7 @@ class LevelDatabase implements DiskDatabase {
 
   private getMany(first: number, count: number): Promise<(Uint8Array | undefined)[]> {
     const keys = Array.from({ length: count }, (_, at) => keyOf(first + at));
-    return reads.run(() => this.level.getMany(keys));
+    return pooledReads.run(() => this.level.getMany(keys));
   }
 
   /**
@@ -186,12 +185,6 @@ const BLOCK_CACHE_BYTES = 256 * 1024;
 const READ_ENTRIES = 256;
 /** … and of the first ones only from the last read. */
 const FIRST_ENTRIES = 8;
-
-/**
- * Reads that LevelDB does at once for all of this process. Each takes one of libuv's threads, which writes need as
- * well; and what a hundred have read would come over in one turn of the event loop.
- */
-const reads = new Semaphore(4);
 
 /** LevelDB's values come over in one call; this bounds how many of the smallest ones. */
 const CHUNK_ENTRIES = 8192;

@@ -108,7 +108,7 @@ async function holesIn(table: LiveTable): Promise<Hole[]> {
 class TableDamage extends Error {}
 
 /** A file that is to have so many bytes. */
-class TableFile {
+export class TableFile {
   readonly bytes: number;
   private readonly handle: FileHandle;
 
@@ -162,7 +162,7 @@ const UNCOMPRESSED = 0;
 /**
  * Finds the blocks by the table's index. Throws {@link TableDamage} where what leads to the blocks is damaged itself.
  */
-async function dataBlocks(file: TableFile, table: LiveTable): Promise<DataBlock[]> {
+export async function dataBlocks(file: TableFile, table: LiveTable): Promise<DataBlock[]> {
   const footer = await file.read(file.bytes - FOOTER_BYTES, FOOTER_BYTES);
   if (footer === undefined || viewOf(footer).getBigUint64(FOOTER_BYTES - 8, true) !== MAGIC)
     throw new TableDamage('it does not end as a table does');
@@ -202,7 +202,7 @@ function blocksNamedIn(block: Uint8Array): NamedBlock[] {
   return blocks;
 }
 
-async function soundBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
+export async function soundBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
   const read = await file.read(offset, bytes + TRAILER_BYTES);
   if (read === undefined || !isSound(read, 0, bytes))
     throw new TableDamage(`the block at ${offset}, which leads to others, is damaged`);

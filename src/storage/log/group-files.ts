@@ -4,6 +4,7 @@ import type { NewGroup } from '../../raft-group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
 import type { NodeIdentity } from '../directory/index.js';
 import { isRemoved, TwoSlotFile } from '../disk/index.js';
+import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
 import { HardStateFile, olderCopyOf } from './hard-state-file.js';
@@ -20,11 +21,13 @@ import type { Tombstones } from './tombstones.js';
  *     hard-state   term and vote
  *     marker       what the log is known to hold
  *     segments/    the log
+ *     index/       the event index, which is derived from the log
  */
 
 const UNFINISHED_SUFFIX = '.new';
 
 export interface GroupSettings extends DatabaseSettings {
+  readonly indexFiles: IndexFileSettings;
   readonly tombstones: Tombstones;
 }
 
@@ -124,7 +127,8 @@ export async function openGroup(
     const state = (await log.checkpoints.recover(commitIndex)).encode();
     const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
     const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...(deletedLog && { deletedLog }) };
-    return new GroupStore({ recovered: all, hardState, marker, log }, settings);
+    const indexFolder = new StoredIndexFolder(join(directory, 'index'), settings.indexFiles);
+    return new GroupStore({ recovered: all, hardState, marker, log, indexFolder }, settings);
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));
     throw error;

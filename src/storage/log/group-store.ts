@@ -1,20 +1,10 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
 import type { RecoveredGroup } from '../../raft-group/index.js';
-import {
-  type GlobSearch,
-  type Lineage,
-  type NamedEvent,
-  type NamespaceRange,
-  type NamespaceTable,
-  type StreamLog,
-  type Turns,
-  UNDIVIDED,
-} from '../../stream/index.js';
+import type { StreamLog } from '../../stream/index.js';
 import { type Checkpoint, type LogPlace, type LogRecord, type LogTail, placeOf } from '../../wire/index.js';
 import type { TwoSlotFile } from '../disk/index.js';
+import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
-import { IndexSearch } from './glob-search.js';
 import type { HardStateFile } from './hard-state-file.js';
 import type { Marker } from './log-recovery.js';
 import { MarkerFile } from './marker-file.js';
@@ -31,6 +21,7 @@ export class GroupStore implements StreamLog {
   private readonly hardState: HardStateFile;
   private readonly marker: MarkerFile<Marker>;
   readonly log: SegmentedLog;
+  readonly indexFolder: StoredIndexFolder;
   private committed: LogIndex;
   /** The log begins after this record. */
   private begin: LogIndex;
@@ -38,13 +29,20 @@ export class GroupStore implements StreamLog {
   private isHolding = false;
 
   constructor(
-    files: { recovered: RecoveredGroup; hardState: HardStateFile; marker: TwoSlotFile<Marker>; log: SegmentedLog },
+    files: {
+      recovered: RecoveredGroup;
+      hardState: HardStateFile;
+      marker: TwoSlotFile<Marker>;
+      log: SegmentedLog;
+      indexFolder: StoredIndexFolder;
+    },
     settings: Pick<DatabaseSettings, 'clock' | 'onFailure'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
     this.marker = new MarkerFile(files.marker, settings);
     this.log = files.log;
+    this.indexFolder = files.indexFolder;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
   }
@@ -174,11 +172,6 @@ export class GroupStore implements StreamLog {
     return this.log.checkpoints.at(index);
   }
 
-  search(namespaces: NamespaceFilter, turns: Turns = UNDIVIDED): GlobSearch {
-    const search = new IndexSearch(this.log, namespaces, turns);
-    return { next: (from, through) => search.next(from, logIndex(Math.min(through, this.committed))) };
-  }
-
   checkpointDue(from: LogIndex): LogIndex | undefined {
     return this.log.checkpoints.due(from);
   }
@@ -191,27 +184,6 @@ export class GroupStore implements StreamLog {
     return this.log.bytes;
   }
 
-  namespaces(from: LogIndex, through: LogIndex, names: NamespaceRange): Promise<NamespaceTable | undefined> {
-    return this.log.namespaces(from, logIndex(Math.min(through, this.committed)), names);
-  }
-
-  indexedThrough(through: LogIndex): LogIndex {
-    return this.log.indexedThrough(logIndex(Math.min(through, this.committed)));
-  }
-
-  newest(
-    wanted: NamespaceFilter,
-    afterCounter: number,
-    through: LogIndex,
-    turns: Turns = UNDIVIDED,
-  ): Promise<NamedEvent | undefined> {
-    return this.log.newest(wanted, afterCounter, through, turns);
-  }
-
-  addChildren(lineage: Lineage, from: LogIndex, through: LogIndex): Promise<LogIndex | undefined> {
-    return this.log.addChildren(lineage, from, logIndex(Math.min(through, this.committed)));
-  }
-
   noteCommitted(index: LogIndex): void {
     if (index > this.committed) this.committed = index;
   }
@@ -221,7 +193,7 @@ export class GroupStore implements StreamLog {
     try {
       await this.marker.close(intact && !this.isHolding ? this.markerAt(this.log.tail) : undefined);
     } finally {
-      await Promise.all([this.hardState.close(), this.log.close()]);
+      await Promise.all([this.hardState.close(), this.log.close(), this.indexFolder.close()]);
     }
   }
 

@@ -4,7 +4,7 @@ import type { HealingObserver } from '../segment/index.js';
 import type { SegmentedLog } from './segmented-log.js';
 
 /** Verifies what it reads, and mends what is damaged. */
-type ScrubbedLog = Pick<SegmentedLog, 'sealedRanges' | 'read' | 'inSealed'>;
+type ScrubbedLog = Pick<SegmentedLog, 'sealedRanges' | 'read' | 'removeObsoleteFiles'>;
 
 export interface ScrubberOptions {
   readonly clock: Clock;
@@ -14,7 +14,7 @@ export interface ScrubberOptions {
 }
 
 /**
- * Reads all sealed segments and their namespace indexes in the background, over and over, so that damage is
+ * Reads all sealed segments in the background, over and over, so that damage is
  * found, and mended from other nodes, while these still have the records. What
  * is read may come from the operating system's memory: then it is that which was
  * verified, and the disk in a later round.
@@ -49,6 +49,8 @@ export class Scrubber {
   }
 
   private async round(): Promise<void> {
+    // They only take up space, so a failure can wait for the next round.
+    for (const log of this.options.logs()) if (!this.stopped) await log.removeObsoleteFiles().catch(() => undefined);
     for (const log of this.options.logs()) {
       for (const { from, to } of log.sealedRanges()) await this.verify(log, from, to);
     }
@@ -66,7 +68,6 @@ export class Scrubber {
         next = logIndex(last.index + 1);
         await this.pause((1000 * bytes) / LIMITS.scrubBytesPerSecond);
       }
-      if (!this.stopped) await log.inSealed(from, to, ({ namespaces }) => namespaces.verify());
     } catch (error) {
       // It was given up or truncated meanwhile, or is damaged for good, which has been told.
       if (!(error instanceof FlotillaError)) throw error;

@@ -127,7 +127,7 @@ export class SegmentRepairs {
   /** Steps 1 to 5. Resolves with how many records came from other nodes. */
   private async rebuild(damaged: Segment): Promise<number> {
     const { path: segmentsPath, segments, removals, settings } = this.parts;
-    const { disk, indexer } = settings;
+    const { disk } = settings;
     const { tail, directory, header } = damaged;
     // Truncated and sealed anew, it ends with another record.
     const isObsolete = (): boolean => this.closed || !damaged.isSealed || damaged.isRetired || damaged.tail !== tail;
@@ -150,8 +150,6 @@ export class SegmentRepairs {
       await replaceSegment(segmentsPath, segmentName(header.sequence), disk);
       const mended = Segment.existing(directory, header, settings, rebuilt);
       segments.replace(damaged, mended);
-      indexer?.forget(damaged);
-      indexer?.want(mended);
     });
     return fetched;
   }

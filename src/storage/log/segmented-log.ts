@@ -9,9 +9,7 @@ import {
   present,
   type TimeBound,
 } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
 import { IndexedHistory } from '../../raft/index.js';
-import type { Lineage, NamedEvent, NamespaceRange, NamespaceTable, Turns } from '../../stream/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -21,11 +19,11 @@ import {
   type LogTail,
   tailAfter,
 } from '../../wire/index.js';
-import { removeDirectories, unlessDamaged } from '../disk/index.js';
-import { JointFilters } from '../namespace-index/index.js';
+import { removeDirectories } from '../disk/index.js';
 import {
   type DatabaseSettings,
   nothingBehind,
+  POINT_READ_RECORDS,
   type PreparedSegment,
   prepareSegment,
   Segment,
@@ -36,7 +34,6 @@ import {
 } from '../segment/index.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
-import { indexedThrough, newestAmong } from './newest-event.js';
 import { givenUp, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
@@ -64,7 +61,6 @@ export class SegmentedLog {
   /** Segments that were given up are on their way off the disk. */
   private dropping: Promise<void> = Promise.resolve();
   private readonly repairs: SegmentRepairs;
-  private readonly jointFilters: JointFilters;
   readonly checkpoints: LogCheckpoints;
 
   constructor(path: string, group: GroupId, recovered: RecoveredLog, settings: DatabaseSettings) {
@@ -75,8 +71,6 @@ export class SegmentedLog {
     this.segments = new SegmentList(recovered.segments);
     this.memberships = new IndexedHistory(recovered.memberships);
     this.sequence = recovered.lastSequence;
-    this.jointFilters = new JointFilters(settings.jointFilters);
-    for (const segment of this.segments.all) if (segment.isSealed) settings.indexer?.want(segment);
     const { segments, removals } = this;
     const parts = { path, segments, removals, settings };
     this.repairs = new SegmentRepairs(parts);
@@ -149,7 +143,7 @@ export class SegmentedLog {
     await this.removals.run(async () => {
       const doomed = this.segments.cut(through);
       this.memberships.cutThrough(through);
-      // At once, so that nothing is begun in them any more: no repair, no index. Readers in them are waited for.
+      // At once, so that nothing is begun in them any more: no repair. Readers in them are waited for.
       const retired = doomed.map((segment) => segment.retire());
       this.dropping = Promise.all([this.dropping, ...retired])
         .then(() => removeDirectories(disk, ...doomed.map(({ directory }) => directory)))
@@ -201,18 +195,14 @@ export class SegmentedLog {
     });
     this.prepared = undefined;
     this.segments.push(next);
-    this.settling = full.settle().then(
-      () => this.settings.indexer?.want(full),
-      (error: unknown) => {
-        // One that was removed or replaced meanwhile needs it no more.
-        if (!full.isRetired) this.settings.onFailure(error);
-      },
-    );
+    this.settling = full.settle().catch((error: unknown) => {
+      // One that was removed or replaced meanwhile needs it no more.
+      if (!full.isRetired) this.settings.onFailure(error);
+    });
   }
 
   /** See `GroupLog.read`. Empty where `from` was truncated while the call waited. */
   async read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
-    this.settings.indexer?.noteUse();
     return this.mending(async () => {
       this.requireHeld(from);
       const last = Math.min(to, this.tail.index);
@@ -227,69 +217,16 @@ export class SegmentedLog {
         records.push(...part);
         bytes += size;
         next = logIndex(next + part.length);
-        this.warmAfter(segment, next);
+        if (last - from >= POINT_READ_RECORDS) this.warmAfter(segment, next);
       }
       return records;
     });
   }
 
-  /** Opens the LevelDB of the segment behind this one, for a reader that will soon be there. */
-  warmFollowing(segment: Segment): void {
-    const following = this.repairs.isClosed ? undefined : this.segments.following(segment);
-    // A read of it meets the failure again, and reports it.
-    following?.warm().catch(() => undefined);
-  }
-
-  /** See `GroupLog.namespaces`: those of a whole sealed segment. */
-  async namespaces(from: LogIndex, through: LogIndex, names: NamespaceRange): Promise<NamespaceTable | undefined> {
-    return this.inSealed(from, through, async (segment) => {
-      if (from !== segment.before.index + 1) return undefined;
-      const rows = await segment.namespaces.rows(names);
-      return rows && { rows, through: segment.tail.index };
-    });
-  }
-
-  /** See `StreamLog.indexedThrough`. */
-  indexedThrough(through: LogIndex): LogIndex {
-    return indexedThrough(this.segments.all, through);
-  }
-
-  /** See `StreamLog.newest`. */
-  async newest(
-    wanted: NamespaceFilter,
-    afterCounter: number,
-    through: LogIndex,
-    turns: Turns,
-  ): Promise<NamedEvent | undefined> {
-    const parts = { turns, indexer: this.settings.indexer, jointFilters: this.jointFilters };
-    return this.mending(() => newestAmong(this.segments.all, { wanted, afterCounter, through }, parts));
-  }
-
-  /** See `StreamLog.addChildren`: those in a whole sealed segment. */
-  async addChildren(lineage: Lineage, from: LogIndex, through: LogIndex): Promise<LogIndex | undefined> {
-    return this.inSealed(from, through, async (segment) => {
-      const isKnown = await unlessDamaged(segment.namespaces.addChildren(lineage));
-      if (isKnown === undefined) segment.namespaces.noteDamage();
-      return isKnown === true ? segment.tail.index : undefined;
-    });
-  }
-
-  /**
-   * Runs `action` on the segment that holds `from`; undefined unless that is sealed, with nothing in it behind
-   * `through`. A record that is not stored yet is in no segment: between a seal and the next header the youngest is a
-   * sealed one, and knows nothing of what will follow.
-   */
-  async inSealed<Result>(
-    from: LogIndex,
-    through: LogIndex,
-    action: (segment: Segment) => Promise<Result | undefined>,
-  ): Promise<Result | undefined> {
-    return this.mending(async () => {
-      this.requireHeld(from);
-      const segment = this.segments.holding(from);
-      const isInSealed = segment.isSealed && from <= segment.tail.index;
-      return isInSealed && segment.tail.index <= through ? action(segment) : undefined;
-    });
+  /** Deletes the per-segment indexes of earlier releases, which rebuild them after a rollback. */
+  async removeObsoleteFiles(): Promise<void> {
+    for (const { directory, isSealed } of this.segments.all)
+      if (isSealed) await this.settings.disk.remove(join(directory, 'namespaces'));
   }
 
   /** See `GroupLog.indexOfCounter`. */
@@ -364,7 +301,9 @@ export class SegmentedLog {
   /** A reader that has passed the middle of a sealed segment will want the next one soon. */
   private warmAfter(segment: Segment, next: LogIndex): void {
     const middle = (segment.before.index + segment.tail.index) / 2;
-    if (next >= middle) this.warmFollowing(segment);
+    const following = next < middle || this.repairs.isClosed ? undefined : this.segments.following(segment);
+    // A read of that segment meets the same failure, and reports it.
+    following?.warm().catch(() => undefined);
   }
 
   private requireHeld(index: LogIndex): void {

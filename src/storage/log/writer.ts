@@ -9,7 +9,6 @@ export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
   /** The groups that are written to. One that is dismissed is taken out of it. */
   readonly stores: Map<GroupId, GroupStore>;
   readonly writeBuffers: WriteBuffers;
-  readonly onWrite: () => void;
 }
 
 /** Carries out the writes of all groups of a node, one at a time; calls that wait go together into the next. */
@@ -99,7 +98,6 @@ export class Writer {
 
   private async write(calls: readonly WaitingWrite[]): Promise<void> {
     if (this.failure !== undefined) return;
-    this.options.onWrite();
     const writes: StoreWrite[] = [];
     for (const [group, write] of mergeByGroup(calls)) {
       const store = this.options.stores.get(group);

@@ -1,7 +1,6 @@
-import { type ByteBudget, FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
 import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.js';
-import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase, IndexRange } from '../disk/index.js';
-import type { NamespaceIndexer } from '../namespace-index/index.js';
+import type { DatabaseEntry, DatabaseOptions, DatabaseReader, Disk, DiskDatabase, IndexRange } from '../disk/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** What the storage tells of damage and its repair: for logs and metrics. */
@@ -43,12 +42,7 @@ export interface DatabaseSettings {
   /** The kinds of the groups' state machines. */
   readonly machines: MachineKinds;
   readonly openDatabases: OpenDatabaseCache;
-  /** What is kept of namespace indexes in memory. */
-  readonly nameFilters: ByteBudget;
-  /** The part of that for the filters of many segments, which are not evicted. */
-  readonly jointFilters: ByteBudget;
-  /** Absent: what is sealed gets no namespace index. */
-  readonly indexer?: NamespaceIndexer | undefined;
+  readonly tableReaders: OpenDatabaseCache;
   readonly healing: Healing;
   /** Opening a LevelDB writes; where that fails the node must stop as after every failed write. */
   readonly onFailure: (error: unknown) => void;
@@ -69,6 +63,8 @@ export class SegmentDatabase implements Buffering {
   private opened: Promise<DiskDatabase> | undefined;
   private closing: Promise<void> = Promise.resolve();
   private flushing: Promise<void> | undefined;
+  private reader: Promise<DatabaseReader | undefined> | undefined;
+  private readonly cachedReader: Closeable = { inUse: false, close: async () => this.dropReader() };
   private readonly waitingForIdle: (() => void)[] = [];
 
   constructor(path: string, settings: DatabaseSettings, pinned: boolean) {
@@ -124,11 +120,6 @@ export class SegmentDatabase implements Buffering {
   async settle(): Promise<void> {
     this.settings.openDatabases.writeBuffers.forget(this);
     await this.use((database) => database.settle());
-    await this.rest();
-  }
-
-  /** Closes it until the next read: open, it takes memory. */
-  async rest(): Promise<void> {
     if (!this.pinned && !this.inUse) await this.close();
   }
 
@@ -138,6 +129,7 @@ export class SegmentDatabase implements Buffering {
    */
   async retire(): Promise<void> {
     this.retired = true;
+    this.dropReader();
     await this.close();
   }
 
@@ -152,6 +144,21 @@ export class SegmentDatabase implements Buffering {
       this.closing = opened.then((database) => database.close());
     }
     await this.closing;
+  }
+
+  /** Reads one value without opening a closed database. Returns undefined if the caller must {@link use} it instead. */
+  async peek(index: number): Promise<Uint8Array | undefined> {
+    const { disk, tableReaders } = this.settings;
+    if (this.pinned || this.retired || this.opened !== undefined || disk.openReader === undefined) return undefined;
+    this.reader ??= disk.openReader(this.path);
+    tableReaders.used(this.cachedReader);
+    // Opening the database meets the same failure, and reports it properly.
+    return await this.reader.then((reader) => reader?.get(index)).catch(() => undefined);
+  }
+
+  private dropReader(): void {
+    this.reader = undefined;
+    this.settings.tableReaders.forget(this.cachedReader);
   }
 
   /** Runs an action with the database open. */
@@ -171,6 +178,8 @@ export class SegmentDatabase implements Buffering {
   }
 
   private async open(action: () => Promise<DiskDatabase>): Promise<DiskDatabase> {
+    // Opening may replace the tables.
+    this.dropReader();
     try {
       await this.closing;
       return await action();

@@ -12,7 +12,6 @@ import {
 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { type DatabaseEntry, removeDirectories } from '../disk/index.js';
-import { type Indexable, type Pace, SegmentNamespaces } from '../namespace-index/index.js';
 import type { PreparedSegment } from './prepared-segment.js';
 import { type ContentsSummary, type Landmark, SegmentContents } from './segment-contents.js';
 import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
@@ -49,12 +48,9 @@ type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes'>;
  * youngest segment is open: it is written to, and what it holds is known from
  * reading it. The others are sealed: what they hold is known from their footer.
  */
-export class Segment implements Indexable {
+export class Segment {
   readonly directory: string;
   readonly header: SegmentHeader;
-  readonly namespaces: SegmentNamespaces;
-  /** See `IndexedSegment`. */
-  readonly runBytes: number;
   private readonly database: SegmentDatabase;
   private readonly disk: DatabaseSettings['disk'];
   private contents: SegmentContents | Sealed;
@@ -68,15 +64,12 @@ export class Segment implements Indexable {
     settings: DatabaseSettings,
     contents: Segment['contents'],
   ) {
-    const { disk, segmentBytes, indexer } = settings;
     this.directory = directory;
     this.header = header;
     this.database = database;
-    this.disk = disk;
+    this.disk = settings.disk;
     this.contents = contents;
     this.requireThrough(contents.tail.index);
-    this.runBytes = Math.max(segmentBytes / RUNS_PER_SEGMENT, Math.min(segmentBytes / 2, RUN_BYTES_MIN));
-    this.namespaces = new SegmentNamespaces(settings, directory, this, () => indexer?.want(this));
   }
 
   /** Writes the header, from which on the segment counts. */
@@ -263,13 +256,6 @@ export class Segment implements Indexable {
     );
   }
 
-  /** Makes the namespace index of a sealed segment where it is missing. */
-  async ensureIndex(pace: Pace): Promise<void> {
-    if (!this.isSealed) return;
-    await this.namespaces.ensure(pace);
-    await this.database.rest();
-  }
-
   /** Writes the footer and stops taking records. */
   async seal(): Promise<void> {
     const contents = this.open();
@@ -295,8 +281,6 @@ export class Segment implements Indexable {
     await removeFooter(this.disk, this.directory);
     this.contents = new SegmentContents(footer);
     this.database.pin();
-    // Last: of a segment that still looks sealed another index could be begun, from records that are about to go.
-    await this.namespaces.remove();
   }
 
   /** Opens LevelDB before a reader needs it: recovering a segment that was never read takes half a second. */
@@ -306,7 +290,7 @@ export class Segment implements Indexable {
 
   /** Its directory is about to go, or the log is closed: waits for its readers, and refuses new ones. */
   async retire(): Promise<void> {
-    await Promise.all([this.namespaces.retire(), this.database.retire()]);
+    await this.database.retire();
   }
 
   /** Removes the directory, durably, after its readers have finished. */
@@ -334,6 +318,8 @@ export class Segment implements Indexable {
   private async fetch(from: LogIndex, to: LogIndex, maxBytes: number): Promise<Uint8Array[]> {
     const firstHeld = this.held[0]?.index ?? Number.POSITIVE_INFINITY;
     if (from >= firstHeld) return this.held.slice(from - firstHeld, to - firstHeld + 1).map(({ bytes }) => bytes);
+    const peeked = to - from < POINT_READ_RECORDS ? await this.database.peek(from) : undefined;
+    if (peeked !== undefined) return [peeked];
     const readTo = (last: LogIndex): Promise<Uint8Array[]> =>
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
     const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {
@@ -375,9 +361,8 @@ export class Segment implements Indexable {
   }
 }
 
-/** What is sorted by namespace at a time is held in memory; each run costs a reader a read. */
-const RUNS_PER_SEGMENT = 8;
-const RUN_BYTES_MIN = 4 * 1024 * 1024;
+/** A read of up to this many records does not open a sealed segment's database. */
+export const POINT_READ_RECORDS = 4;
 
 function sealedOf({ tail, bytes, eventBytes }: Sealed): Sealed {
   return { tail, bytes, eventBytes };

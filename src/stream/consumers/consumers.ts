@@ -7,6 +7,7 @@ import {
   lagOf,
   type Unparking,
 } from '../../machine/stream/index.js';
+import type { EventIndex } from '../event-index/index.js';
 import type { StreamOptions } from '../stream-group.js';
 import { Feed } from './feed.js';
 import { GroupShare } from './group-memory.js';
@@ -27,7 +28,7 @@ interface Running {
 
 /** The consumer groups of a stream, as this node has them. They run on the stream's leader. */
 export class Consumers {
-  private readonly options: Pick<StreamOptions, 'group' | 'stored' | 'clock' | 'budget'>;
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget'> & { readonly index: EventIndex };
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
   private readonly pulling = new Map<string, PullingMember>();
@@ -157,7 +158,7 @@ export class Consumers {
   }
 
   private begin(state: ConsumerGroup): Running {
-    const { group, stored, clock, budget } = this.options;
+    const { group, index, clock, budget } = this.options;
     const { name, position, settled, settings } = state;
     // An event that is being answered would be delivered again, and answered twice.
     if (this.writing.has(name))
@@ -165,7 +166,7 @@ export class Consumers {
     const memory = new GroupShare(budget.groupMemory);
     const feed = new Feed({
       group,
-      stored,
+      index,
       turns: budget.turns,
       memory,
       name,

@@ -1,8 +1,7 @@
 import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js';
 import { type CounterRange, isIn } from '../../machine/stream/index.js';
 import { compileFilter, type Filter, type FilterTerms } from '../../wire/index.js';
-import { GlobReads } from '../glob-reads.js';
-import type { StreamLog } from '../ports.js';
+import { type EventIndex, Search } from '../event-index/index.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
 import { firstOf, isOvertaken, type StreamGroup } from '../stream-group.js';
 import type { GroupShare } from './group-memory.js';
@@ -12,7 +11,7 @@ import { selectedAs } from './selected.js';
 
 export interface FeedOptions {
   readonly group: StreamGroup;
-  readonly stored: Pick<StreamLog, 'search'>;
+  readonly index: EventIndex;
   readonly turns: ReadTurns;
   readonly memory: GroupShare;
   readonly name: string;
@@ -38,7 +37,7 @@ export interface Fed {
 export class Feed {
   private readonly options: FeedOptions;
   private readonly filter: Filter;
-  private readonly matching: GlobReads;
+  private readonly matching: Search;
   private readonly replays: Replays;
   private next: LogIndex | undefined;
   private through: number;
@@ -46,7 +45,7 @@ export class Feed {
   constructor(options: FeedOptions) {
     this.options = options;
     this.filter = compileFilter(options.filter);
-    this.matching = new GlobReads(options.group, options.stored.search(this.filter.namespaces, options.turns));
+    this.matching = new Search(options.index, this.filter.namespaces, { turns: options.turns });
     this.replays = new Replays(options, options.name);
     this.through = options.position;
   }

@@ -1,8 +1,8 @@
 import { counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
-import { GlobReads } from '../glob-reads.js';
-import type { LogMatches, StreamLog, Turns } from '../ports.js';
+import { type EventIndex, Search } from '../event-index/index.js';
+import type { LogMatches, Turns } from '../ports.js';
 import { inTurns } from '../read-turns.js';
 import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
@@ -10,18 +10,18 @@ import { selected } from './selected.js';
 
 export interface ParkedLog {
   readonly group: StreamGroup;
-  readonly stored: Pick<StreamLog, 'search'>;
+  readonly index: EventIndex;
   readonly turns: Turns;
 }
 
 /** The copies of a group's parked events that have counters in a range, in order; as many at once as a read finds. */
 export async function* parkedCopies(
-  { group, stored, turns }: ParkedLog,
+  { group, index, turns }: ParkedLog,
   name: string,
   [first, last]: CounterRange,
 ): AsyncGenerator<readonly Event[], void, undefined> {
   const namespaces = parkedNamespaces(name);
-  const matching = new GlobReads(group, stored.search(namespaces, turns));
+  const matching = new Search(index, namespaces, { turns });
   const { appliedIndex } = group.state;
   const end = logIndex(Math.min((await group.indexOfCounter(counter(last))) ?? appliedIndex, appliedIndex));
   let next: LogIndex | undefined;

@@ -1,4 +1,11 @@
-import { type Event, type EventId, formatEventId, type NamespaceFilter, parseEventId } from '../../event/index.js';
+import {
+  type Event,
+  type EventId,
+  formatEventId,
+  NAME_END,
+  type NamespaceFilter,
+  parseEventId,
+} from '../../event/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import { namespaceBelow, shortReason } from '../system-copy.js';
 import type { OpenEvent } from './open-event.js';
@@ -35,7 +42,10 @@ function parkedNamespace(group: string): string {
 /** No glob selects them all: components of their namespaces may begin with a dot. */
 export function parkedNamespaces(group: string): NamespaceFilter {
   const parent = parkedNamespace(group);
-  return { prefixes: [parent], matches: (name) => name === parent || name.startsWith(`${parent}/`) };
+  return {
+    prefixes: [parent + NAME_END, `${parent}/`],
+    matches: (name) => name === parent || name.startsWith(`${parent}/`),
+  };
 }
 
 /**

@@ -15,7 +15,7 @@ export function* selectedAs<Kept>(
   filter: Filter,
   afterCounter: number,
 ): Work<Kept[]> {
-  if (found.kind !== 'records') return (yield* selectedOfPacks(found, filter, afterCounter)).map(keep);
+  if (found.kind !== 'records') return (yield* selectedOfEvents(found.events, filter, afterCounter)).map(keep);
   const kept: Kept[] = [];
   for (const batch of found.records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))) {
     const body = yield* openingStoredBatch(batch);
@@ -30,19 +30,11 @@ export function* selectedAs<Kept>(
 
 const EVENTS_AT_ONCE = 512;
 
-function* selectedOfPacks(
-  found: Exclude<LogMatches, { readonly kind: 'records' }>,
-  filter: Filter,
-  afterCounter: number,
-): Work<Event[]> {
-  const events: Event[] = [];
-  for (const pack of found.gathered) {
-    for (const event of pack.events()) {
-      const { namespaces, condition } = filter;
-      const isWanted = event.id.counter > afterCounter && namespaces.matches(event.namespace);
-      if (isWanted && (condition === undefined || (yield* condition(event)))) events.push(event);
-      yield;
-    }
+function* selectedOfEvents(events: readonly Event[], { condition }: Filter, afterCounter: number): Work<Event[]> {
+  const wanted: Event[] = [];
+  for (const event of events) {
+    if (event.id.counter > afterCounter && (condition === undefined || (yield* condition(event)))) wanted.push(event);
+    if (condition !== undefined) yield;
   }
-  return found.ordered ? events : events.sort((left, right) => left.id.counter - right.id.counter);
+  return wanted;
 }

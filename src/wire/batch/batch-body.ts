@@ -164,10 +164,11 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata });
 }
 
-/** The distinct namespaces of a checked body, without a look at the rest. */
-export function namespacesIn(body: Uint8Array): string[] {
+/** The first `limit` distinct namespaces of a checked body. The rest of the body is not decoded. */
+export function namespacesIn(body: Uint8Array, limit: number = LIMITS.eventsPerBatch): string[] {
   const cursor = cursorAtNamespaces(body);
-  return Array.from({ length: cursor.array('namespaces', LIMITS.eventsPerBatch) }, () => cursor.text('namespaces'));
+  const length = Math.min(limit, cursor.array('namespaces', LIMITS.eventsPerBatch));
+  return Array.from({ length }, () => cursor.text('namespaces'));
 }
 
 /** Whether some events of a checked body have no namespace. It looks at the first columns only. */

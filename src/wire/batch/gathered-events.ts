@@ -159,17 +159,6 @@ export class GatheredEvents {
   }
 }
 
-/** All that stand one after the other. */
-export function openAllGathered(bytes: Uint8Array): GatheredEvents[] {
-  const all: GatheredEvents[] = [];
-  for (let offset = 0; offset < bytes.byteLength; ) {
-    const gathered = GatheredEvents.open(bytes, offset);
-    all.push(gathered);
-    offset += gathered.bytes.byteLength;
-  }
-  return all;
-}
-
 function stampsOf(events: readonly Event[]): Stamp[] {
   const stamps: Stamp[] = [];
   let last: Stamp | undefined;

@@ -17,19 +17,17 @@ async function makeNoise(client: FlotillaClient): Promise<void> {
   );
 }
 
-/** The namespace indexes of a node's sealed segments. */
+/** The runs and event copies of a node's index. */
 function indexesOf(cluster: Cluster, { actor }: ClusterNode): string[] {
-  const segments = join(cluster.dataDir, `node-${actor}`, 'groups', '1', 'segments');
-  return readdirSync(segments)
-    .map((name) => join(segments, name, 'namespaces'))
-    .filter((path) => existsSync(path));
+  const folder = join(cluster.dataDir, `node-${actor}`, 'groups', '1', 'index');
+  return (existsSync(folder) ? readdirSync(folder) : []).map((name) => join(folder, name));
 }
 
 /** Every byte behind the header is another one. */
 function damage(path: string): void {
   writeFileSync(
     path,
-    readFileSync(path).map((byte, at) => (at < 2048 ? byte : byte ^ 1)),
+    readFileSync(path).map((byte, at) => (at < 512 ? byte : byte ^ 1)),
   );
 }
 
@@ -58,7 +56,9 @@ test(
     await cluster.equalDumps();
     for (const node of cluster.nodes) {
       assert.deepEqual(await tracedBy(node, order.id), expected);
-      await until(`node ${node.actor} has indexes`, () => indexesOf(cluster, node).length > 2);
+      await until(`node ${node.actor} has indexes`, () =>
+        indexesOf(cluster, node).some((path) => path.endsWith('.keys')),
+      );
     }
 
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));

@@ -92,7 +92,7 @@ test('an append goes in exactly where no event breaks a condition, and none is r
               return isBreaking ? [first + position] : [];
             }),
           );
-        const seen = new RecentEvents();
+        const seen = new RecentEvents({ partNames: 16 * 1024, keptNames: 1 });
         for (const { events, index, first } of log.slice(0, lookedAt))
           seen.add(lastOf(events), { index, baseCounter: counter(first), actor: ACTOR });
         const guard = { conditions, through: logIndex(lookedAt), brokenBy: finish(seen.breaking(conditions)) };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { ByteBudget, FlotillaError, LIMITS } from '../../../src/base/index.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
 import { bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
 import type { Disk } from '../../../src/storage/disk/disk.js';
@@ -108,8 +108,7 @@ function failingToOpen(error: Error) {
     machines: MACHINES,
     segmentBytes: MiB,
     openDatabases: new OpenDatabaseCache(clock, onFailure, MiB),
-    nameFilters: new ByteBudget(MiB),
-    jointFilters: new ByteBudget(MiB),
+    tableReaders: new OpenDatabaseCache(clock, onFailure, MiB),
     healing,
     onFailure,
   };

@@ -7,13 +7,13 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
-import { compileGlob } from '../../../src/event/index.js';
 import type { PersistRequest } from '../../../src/raft-group/index.js';
 import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
 import { segmentName } from '../../../src/storage/segment/segment-files.js';
 import { type LogRecord, tailAfter } from '../../../src/wire/index.js';
 import { simulatedDisk } from '../../contract/implementations.js';
+import { recordsOf } from '../event-records.js';
 import {
   append,
   CLUSTER,
@@ -26,7 +26,6 @@ import {
   stateAfter,
 } from '../fixture.js';
 import { HoldingDisk } from '../holding-disk.js';
-import { recordsOf } from '../namespace-index/fixture.js';
 
 const PER_SEGMENT = 5;
 const SEGMENT_BYTES = 1024;
@@ -41,17 +40,11 @@ interface Node {
   readonly disk: HoldingDisk;
   readonly storage: LevelStorage;
   readonly failures: unknown[];
-  /** From then on the namespace indexes are made. */
-  readonly beginIndexing: () => void;
 }
 
 /** Time stands still, so that nothing takes too long; what is to be done later is done soon. */
 async function openNode(t: TestContext, disk: HoldingDisk, isNew = false): Promise<Node> {
   const failures: unknown[] = [];
-  let beginIndexing = (): void => undefined;
-  const indexing = new Promise<void>((resolve) => {
-    beginIndexing = resolve;
-  });
   const identity = {
     actor: actorId(1),
     instance: 'a'.repeat(32),
@@ -69,7 +62,6 @@ async function openNode(t: TestContext, disk: HoldingDisk, isNew = false): Promi
     clock: {
       ...systemClock,
       nowMs: () => 0,
-      soon: (run) => void indexing.then(run),
       after: (delayMs, run) => systemClock.after(delayMs === LIMITS.repairRetryMs ? 0 : delayMs, run),
     },
     disk,
@@ -78,10 +70,9 @@ async function openNode(t: TestContext, disk: HoldingDisk, isNew = false): Promi
   });
   // Again, where the test has come to its end.
   t.after(() => {
-    beginIndexing();
     return storage.close();
   });
-  return { disk, storage, failures, beginIndexing };
+  return { disk, storage, failures };
 }
 
 async function emptyNode(t: TestContext): Promise<Node> {
@@ -99,13 +90,11 @@ async function emptyNode(t: TestContext): Promise<Node> {
 }
 
 async function filledNode(t: TestContext): Promise<Node> {
-  const { disk, storage, beginIndexing } = await emptyNode(t);
+  const { disk, storage } = await emptyNode(t);
   for (let at = 0; at < RECORDS.length; at += PER_SEGMENT)
     await storage.persist(append(RECORDS.slice(at, at + PER_SEGMENT)));
   storage.group(GROUP).noteCommitted(logIndex(COMMITTED));
-  const closed = storage.close();
-  beginIndexing();
-  await closed;
+  await storage.close();
   const node = await openNode(t, disk);
   assert.equal(
     node.storage.group(GROUP).cutPoint(logIndex(COMMITTED)),
@@ -161,16 +150,12 @@ function truncation(after: number): PersistRequest[] {
 }
 
 const BACKGROUND: Readonly<Record<string, Action>> = {
-  'making an index': async ({ beginIndexing }) => beginIndexing(),
   'a repair of the first segment': repair(1),
   'a repair of the third segment': repair(3),
   'a set of reads': async ({ storage }) => {
     const log = storage.group(GROUP);
-    const range = [logIndex(1), logIndex(COMMITTED)] as const;
     await Promise.all([
       log.read(logIndex(11), logIndex(20), 100_000),
-      log.search(compileGlob('/a')).next(...range),
-      log.namespaces(...range, { prefix: '', after: '' }),
       log.checkpointAt(logIndex(10)),
       log.indexOfBytes(SEGMENT_BYTES * 2),
     ]);
@@ -232,7 +217,6 @@ async function overlap(t: TestContext, { first, second, heldCall }: Overlap): Pr
   await disk.quiet();
   disk.release();
   const outcomes = await Promise.all(ends);
-  node.beginIndexing();
   await disk.quiet();
   assert.deepEqual(
     { failures, violations: disk.violations, outcomes: outcomes.filter((outcome) => !FITTING.has(outcome)) },
@@ -248,7 +232,6 @@ async function overlap(t: TestContext, { first, second, heldCall }: Overlap): Pr
   const records = await readAll(again.storage);
   if (wasCut) assert.deepEqual(checksums(records), checksums(RECORDS.slice(10)));
   if (first === 'a checkpoint' || second === 'a checkpoint') await assertCheckpointed(disk, RECORDS.slice(0, 10));
-  again.beginIndexing();
   await again.storage.close();
   return isHolding;
 }

@@ -48,7 +48,6 @@ export class SimulatedNode {
       machines: MACHINES,
       disk,
       segmentBytes,
-      indexing: false,
       isDiskOk: () => this.isDiskOk,
     });
   }

@@ -2,11 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { ByteBudget, FlotillaError, logIndex } from '../../../src/base/index.js';
+import { logIndex } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
 import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { Pace } from '../../../src/storage/namespace-index/index.js';
 import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';
 import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
 import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.js';
@@ -24,8 +23,7 @@ async function newSegment(t: TestContext): Promise<Segment> {
     machines: MACHINES,
     segmentBytes: 64 * 1024,
     openDatabases,
-    nameFilters: new ByteBudget(1024),
-    jointFilters: new ByteBudget(1024),
+    tableReaders: openDatabases,
     healing: { source: undefined, observer: UNOBSERVED, disk: { hasSpaceFor: () => true } },
     onFailure,
   });
@@ -58,24 +56,18 @@ test('unsealing removes the footer before anything is written', async (t) => {
   assert.deepEqual(checksums(await segment.read(logIndex(1), logIndex(4), 1 << 20)), checksums(chain.records));
 });
 
-test('unsealing lets no namespace index be made of what is about to be truncated', async (t) => {
+test('a point read of a sealed segment does not open its database, and finds the newest version', async (t) => {
   const segment = await newSegment(t);
   const chain = new RecordChain();
-  await segment.write(
-    EMPTY_LOG_TAIL,
-    Array.from({ length: 5 }, () => chain.add({ kind: 'no-op' })),
-  );
+  await segment.write(EMPTY_LOG_TAIL, chain.addMany(60, { bytes: 700 }));
+  chain.truncate(20);
+  await segment.write(chain.tail, chain.addMany(30, { term: 2, bytes: 500 }));
   await segment.seal();
-  const unsealing = segment.unseal();
-  // It was sealed a moment ago and has been settled now.
-  const indexing = segment.ensureIndex(new Pace(systemClock, () => false)).catch((error: unknown) => {
-    assert.ok(error instanceof FlotillaError && error.code === 'CANCELLED', String(error));
-  });
-  await unsealing;
-  chain.truncate(2);
-  await segment.write(chain.tail, []);
-  await indexing;
-  assert.ok(!(await readdir(segment.directory)).includes('namespaces'), 'it would hold what was truncated');
+  await segment.settle();
+  const opened = t.mock.method(nodeDisk, 'openDatabase');
+  for (const { index, checksum } of chain.records)
+    assert.deepEqual(checksums(await segment.read(index, index, 1)), [`${index}:${checksum}`]);
+  assert.equal(opened.mock.callCount(), 0);
 });
 
 test('a sealed segment is read from again after it was closed', async (t) => {

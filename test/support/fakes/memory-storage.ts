@@ -207,11 +207,6 @@ class MemoryLog implements GroupLog {
     return checkpointAt(this.disk, index);
   }
 
-  /** Without an index. */
-  search(): { next(): Promise<undefined> } {
-    return { next: async () => undefined };
-  }
-
   /** None ever: the state is made anew from the records. */
   checkpointDue(): undefined {
     return undefined;
@@ -228,22 +223,6 @@ class MemoryLog implements GroupLog {
 
   get storedBytes(): number {
     return this.disk.records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-  }
-
-  async namespaces(): Promise<undefined> {
-    return undefined;
-  }
-
-  indexedThrough(): LogIndex {
-    return logIndex(0);
-  }
-
-  async newest(): Promise<undefined> {
-    return undefined;
-  }
-
-  async addChildren(): Promise<undefined> {
-    return undefined;
   }
 
   noteCommitted(index: LogIndex): void {

@@ -28,7 +28,8 @@ import {
   SPOKEN_VERSIONS,
 } from '../../../src/wire/index.js';
 import { memberOf, Observed } from './group-parts.js';
-import { emptyGroupDisk, type GroupDisk, MemoryStorage } from './memory-storage.js';
+import { MemoryStreamStorage } from './memory-index-files.js';
+import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';
 
 export const CLUSTER_ID = 'c'.repeat(32);
 export const GROUP: GroupId = groupId(1);
@@ -47,6 +48,7 @@ export interface TestClusterOptions {
   /** Default: one, which is GROUP. */
   readonly streams?: number;
   readonly cacheBytes?: number;
+  readonly segmentBytes?: number | undefined;
   /** Whether groups in which nothing happens quiesce. Default: they do not. */
   readonly quiescence?: boolean;
   /** Whether the configurations of all groups follow the members in group 0. Default: they stay as they are. */
@@ -119,7 +121,11 @@ export class TestCluster {
   /** Starts a node from what is on its disk; another `speaker` is another node under its actor id. */
   start(actor: number, speaker: Partial<Speaker> = {}): TestNode {
     const { random, quiescence = false, reconciles, cacheBytes = 1024 * 1024 } = this.options;
-    const storage = new MemoryStorage(present(this.disks.get(actorId(actor)), `there is no node ${actor}`), MACHINES);
+    const storage = new MemoryStreamStorage(
+      present(this.disks.get(actorId(actor)), `there is no node ${actor}`),
+      MACHINES,
+    );
+    storage.segmentBytes = this.options.segmentBytes ?? storage.segmentBytes;
     const node = new TestNode({ ...memberOf(actorId(actor)), versions: SPOKEN_VERSIONS, ...speaker }, storage);
     let drawn = 0;
     const process: Process = new Process({
@@ -313,14 +319,14 @@ export class TestCluster {
 
 /** One run of a node. */
 export class TestNode extends Host {
-  readonly storage: MemoryStorage;
+  readonly storage: MemoryStreamStorage;
   /** What the group of the first stream has told. */
   readonly observed = new Observed();
   readonly unknownGroups: GroupId[] = [];
   /** What it could not go on with. */
   readonly fatal: unknown[] = [];
 
-  constructor(speaker: Speaker, storage: MemoryStorage) {
+  constructor(speaker: Speaker, storage: MemoryStreamStorage) {
     super(speaker);
     this.storage = storage;
   }

@@ -1,0 +1,101 @@
+import { counter, LIMITS } from '../../base/index.js';
+import { type Event, sizeOf } from '../../event/index.js';
+import { inTurns, notOvertaken, type Stream } from '../../stream/index.js';
+import type { ReadRange } from './read-range.js';
+import type { Reader } from './reading.js';
+
+/** The counters between `afterCounter` and `beforeCounter`, exclusive. */
+export type CounterBounds = Pick<ReadRange, 'afterCounter' | 'beforeCounter'>;
+
+/**
+ * Selects the newest event of each namespace in a range, ordered by id. It lists the namespaces to learn their last
+ * ids, and lists them again if it could not keep them all.
+ */
+export class LatestEvents {
+  private readonly stream: Stream;
+  private readonly range: ReadRange;
+  private readonly reader: Reader;
+  private readonly backwards: boolean;
+  /** The counters to read next, in reverse order. */
+  private counters: number[] = [];
+  /** The counters that no listing has covered yet. */
+  private unlisted: CounterBounds | undefined;
+
+  /** `bounds` only drops results; `range` decides which event of a namespace is the newest. */
+  constructor(stream: Stream, range: ReadRange, reader: Reader, order: { bounds: CounterBounds; backwards: boolean }) {
+    this.stream = stream;
+    this.range = range;
+    this.reader = reader;
+    this.backwards = order.backwards;
+    this.unlisted = order.bounds;
+  }
+
+  /** Call before each {@link take}, while the reader holds no memory: it may wait for other listings. */
+  async hasMore(): Promise<boolean> {
+    const { unlisted } = this;
+    if (this.counters.length === 0 && unlisted !== undefined) await this.reader.withListing(() => this.list(unlisted));
+    return this.counters.length > 0;
+  }
+
+  /** Reads up to `limit` of the next events, and returns those that pass the filter. */
+  async take(limit: number): Promise<Event[]> {
+    const { stream, reader } = this;
+    const { condition } = this.range.filter;
+    const events: Event[] = [];
+    for (let bytes = 0; bytes < LIMITS.readResponseBytes && events.length < limit; ) {
+      const next = this.counters.pop();
+      if (next === undefined) break;
+      if (reader.isDue) await reader.next();
+      const event = await notOvertaken(stream.group, () => stream.events.get(counter(next), reader));
+      if (event === undefined || (condition !== undefined && !(await inTurns(reader, condition(event))))) continue;
+      // The data may be a view of a whole record.
+      events.push({ ...event, data: Buffer.from(event.data) });
+      bytes += EVENT_OBJECT_BYTES + sizeOf(event);
+    }
+    return events;
+  }
+
+  /** Makes {@link take} return the events with these counters again. */
+  putBack(counters: readonly number[]): void {
+    this.counters.push(...counters.toReversed());
+  }
+
+  private async list({ afterCounter, beforeCounter }: CounterBounds): Promise<void> {
+    const { stream, range, reader, backwards } = this;
+    let counters: number[] = [];
+    let isComplete = true;
+    const trim = (): void => {
+      const sorted = Float64Array.from(counters).sort();
+      isComplete &&= sorted.length <= LIMITS.latestCounters;
+      counters = Array.from((backwards ? sorted : sorted.reverse()).subarray(-LIMITS.latestCounters));
+    };
+    for await (const { last } of stream.namespaces({ namespaces: range.filter.namespaces, after: '', range }, reader)) {
+      if (last.counter <= afterCounter || last.counter >= beforeCounter) continue;
+      if (counters.push(last.counter) === 2 * LIMITS.latestCounters) trim();
+    }
+    trim();
+    const [farthest = 0] = counters;
+    const rest = backwards ? { afterCounter, beforeCounter: farthest } : { afterCounter: farthest, beforeCounter };
+    this.counters = counters;
+    this.unlisted = isComplete ? undefined : rest;
+  }
+}
+
+const EVENT_OBJECT_BYTES = 64;
+
+/** Narrows `bounds` to the last `count` of the latest events. */
+export async function lastOfLatest(
+  stream: Stream,
+  range: ReadRange,
+  reader: Reader,
+  { bounds, count }: { bounds: CounterBounds; count: number },
+): Promise<CounterBounds> {
+  const latest = new LatestEvents(stream, range, reader, { bounds, backwards: true });
+  for (let missing = count; await latest.hasMore(); ) {
+    const events = await reader.withRecords(() => latest.take(missing));
+    const first = events[missing - 1];
+    if (first !== undefined) return { ...bounds, afterCounter: first.id.counter - 1 };
+    missing -= events.length;
+  }
+  return bounds;
+}

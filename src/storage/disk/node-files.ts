@@ -1,0 +1,97 @@
+import { readSync, writeSync } from 'node:fs';
+import { type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { performance } from 'node:perf_hooks';
+import { Semaphore } from '../../raft-group/index.js';
+import { type DiskFile, type FileSystem, systemCodeOf } from './disk.js';
+import { InlineReads } from './inline-reads.js';
+
+const INLINE_READ_BYTES = 64 * 1024;
+const inlineReads = new InlineReads();
+
+/**
+ * Limits the reads of databases and indexes that this process has in libuv's thread pool. Writes need those threads
+ * too, and the results of hundreds of reads would all arrive in one turn of the event loop.
+ */
+export const pooledReads = new Semaphore(4);
+
+/** The file system of the host. */
+export const nodeFiles: FileSystem = {
+  readFile: (path) => orUndefined(readFile(path)),
+  async writeFile(path, content) {
+    const file = await open(path, 'w', 0o600);
+    try {
+      await file.writeFile(content);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  },
+  async openFile(path, options) {
+    const handle = await orUndefined(open(path, 'r+'));
+    return handle === undefined ? undefined : new NodeFile(handle, options?.hasSmallReads === true);
+  },
+  rename,
+  remove: (path) => rm(path, { recursive: true, force: true }),
+  makeDirectory: async (path) => {
+    await mkdir(path, { mode: 0o700 });
+  },
+  list: (path) => readdir(path),
+  syncDirectory,
+};
+
+class NodeFile implements DiskFile {
+  private readonly handle: FileHandle;
+  private readonly hasSmallReads: boolean;
+
+  constructor(handle: FileHandle, hasSmallReads: boolean) {
+    this.handle = handle;
+    this.hasSmallReads = hasSmallReads;
+  }
+
+  async read(bytes: number, position = 0): Promise<Uint8Array> {
+    const startMs = performance.now();
+    if (this.hasSmallReads && bytes <= INLINE_READ_BYTES && inlineReads.areAllowed(startMs)) {
+      const pooled = Buffer.allocUnsafe(bytes);
+      const length = readSync(this.handle.fd, pooled, 0, bytes, position);
+      inlineReads.record(startMs, performance.now());
+      return length === bytes ? pooled : pooled.subarray(0, length);
+    }
+    const content = Buffer.allocUnsafeSlow(bytes);
+    const read = (): Promise<{ bytesRead: number }> => this.handle.read(content, 0, bytes, position);
+    const { bytesRead } = await (this.hasSmallReads ? pooledReads.run(read) : read());
+    return content.subarray(0, bytesRead);
+  }
+
+  write(content: Uint8Array, position: number): void {
+    // A disk that runs full takes a part, and says why it took no more when it is asked again.
+    for (let done = 0; done < content.byteLength; ) {
+      done += writeSync(this.handle.fd, content, done, content.byteLength - done, position + done);
+    }
+  }
+
+  sync(): Promise<void> {
+    return this.handle.datasync();
+  }
+
+  close(): Promise<void> {
+    return this.handle.close();
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}
+
+async function orUndefined<Result>(action: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await action;
+  } catch (error) {
+    if (systemCodeOf(error) === 'ENOENT') return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,142 @@
+import { dirname, join } from 'node:path';
+import { FlotillaError, messageOf } from '../../base/index.js';
+import { IndexFault, type IndexFolder, type IndexOutput, type MergeJob } from '../../stream/event-index/index.js';
+import { type DiskFile, type FileSystem, systemCodeOf } from '../disk/index.js';
+import type { OpenFiles } from './open-files.js';
+
+/** What the index folders of a node share. */
+export interface IndexFileSettings {
+  readonly disk: FileSystem;
+  readonly segmentBytes: number;
+  readonly openFiles: OpenFiles;
+  readonly hasSpaceFor: (bytes: number) => boolean;
+  readonly mergeInThread?: ((directory: string, job: MergeJob, signal: AbortSignal) => Promise<void>) | undefined;
+}
+
+/** The directory `index` of a replica. It is created with its first file. */
+export class StoredIndexFolder implements IndexFolder {
+  readonly segmentBytes: number;
+  readonly hasSpaceFor: IndexFolder['hasSpaceFor'];
+  readonly mergeInThread: IndexFolder['mergeInThread'];
+  private readonly directory: string;
+  private readonly settings: IndexFileSettings;
+  /** The paths of the files that may be open, by name. */
+  private readonly paths = new Map<string, string>();
+  private readonly operations = new Set<Promise<unknown>>();
+  private isClosed = false;
+
+  constructor(directory: string, settings: IndexFileSettings) {
+    const { mergeInThread } = settings;
+    this.directory = directory;
+    this.settings = settings;
+    this.segmentBytes = settings.segmentBytes;
+    this.hasSpaceFor = settings.hasSpaceFor;
+    this.mergeInThread = mergeInThread && ((job, signal) => this.run(() => mergeInThread(directory, job, signal)));
+  }
+
+  list(): Promise<string[]> {
+    return this.run(async () => (await unlessCode('ENOENT', this.settings.disk.list(this.directory))) ?? []);
+  }
+
+  async read(name: string, position: number, bytes: number): Promise<Uint8Array> {
+    this.requireOpen();
+    const path = this.paths.get(name) ?? this.remember(name);
+    let content: Uint8Array | undefined;
+    try {
+      content = await this.settings.openFiles.read(path, position, bytes);
+    } catch (cause) {
+      const isCorrupt = systemCodeOf(cause) === 'EIO' || systemCodeOf(cause) === 'EISDIR';
+      throw new IndexFault(isCorrupt ? 'corrupt' : 'unavailable', `cannot read ${path}: ${messageOf(cause)}`, {
+        cause,
+      });
+    }
+    if (content?.byteLength === bytes) return content;
+    throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`);
+  }
+
+  write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void> {
+    return this.run(async () => {
+      const path = join(this.directory, name);
+      const file = (await this.settings.disk.openFile(path)) ?? (await this.create(path));
+      try {
+        await fill(file);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+    });
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    const { disk } = this.settings;
+    return this.run(async () => {
+      await disk.rename(join(this.directory, from), join(this.directory, to));
+      await disk.syncDirectory(this.directory);
+    });
+  }
+
+  async remove(name: string): Promise<void> {
+    const path = join(this.directory, name);
+    await this.run(() => this.settings.disk.remove(path));
+    this.settings.openFiles.close(path);
+    this.paths.delete(name);
+  }
+
+  closeFiles(): void {
+    for (const path of this.paths.values()) this.settings.openFiles.close(path);
+    this.paths.clear();
+  }
+
+  /** Refuses new operations and waits for the running ones, so that the replica's directory can be moved. */
+  async close(): Promise<void> {
+    this.isClosed = true;
+    this.closeFiles();
+    await Promise.allSettled(this.operations);
+  }
+
+  private remember(name: string): string {
+    const path = join(this.directory, name);
+    this.paths.set(name, path);
+    return path;
+  }
+
+  private async create(path: string): Promise<DiskFile> {
+    const { directory } = this;
+    const { disk } = this.settings;
+    await unlessCode(
+      'EEXIST',
+      disk.makeDirectory(directory).then(() => disk.syncDirectory(dirname(directory))),
+    );
+    await disk.writeFile(path, new Uint8Array(0));
+    const file = await disk.openFile(path);
+    if (file === undefined) throw new IndexFault('corrupt', `${path} is missing`);
+    return file;
+  }
+
+  private requireOpen(): void {
+    if (this.isClosed) throw new IndexFault('unavailable', 'the storage is closed');
+  }
+
+  private async run<Result>(operation: () => Promise<Result>): Promise<Result> {
+    this.requireOpen();
+    const running = operation();
+    this.operations.add(running);
+    try {
+      return await running;
+    } catch (cause) {
+      if (cause instanceof FlotillaError || systemCodeOf(cause) === undefined) throw cause;
+      throw new IndexFault('unavailable', `${this.directory}: ${messageOf(cause)}`, { cause });
+    } finally {
+      this.operations.delete(running);
+    }
+  }
+}
+
+async function unlessCode<Result>(code: string, operation: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await operation;
+  } catch (error) {
+    if (systemCodeOf(error) === code) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,3 @@
+export { type IndexFileSettings, StoredIndexFolder } from './index-folder.js';
+export { mergeInThread } from './merge-thread.js';
+export { OpenFiles } from './open-files.js';

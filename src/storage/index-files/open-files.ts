@@ -1,0 +1,65 @@
+import { LIMITS } from '../../base/index.js';
+import type { Disk, DiskFile } from '../disk/index.js';
+
+interface OpenFile {
+  readonly opening: Promise<DiskFile | undefined>;
+  file: DiskFile | undefined;
+  readers: number;
+  lastUse: number;
+  isEvicted: boolean;
+}
+
+/** The index files of all streams that are kept open for reading. The least recently used one is closed first. */
+export class OpenFiles {
+  private readonly disk: Pick<Disk, 'openFile'>;
+  private readonly limit: number;
+  private readonly files = new Map<string, OpenFile>();
+  private uses = 0;
+
+  constructor(disk: Pick<Disk, 'openFile'>, limit: number = LIMITS.indexOpenFiles) {
+    this.disk = disk;
+    this.limit = limit;
+  }
+
+  get size(): number {
+    return this.files.size;
+  }
+
+  /** Returns undefined if the file does not exist, and fewer bytes if it is too short. */
+  async read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
+    const entry = this.files.get(path) ?? this.open(path);
+    entry.lastUse = ++this.uses;
+    entry.readers++;
+    try {
+      entry.file ??= await entry.opening;
+      return await entry.file?.read(bytes, position);
+    } finally {
+      if (entry.file === undefined && !entry.isEvicted) this.close(path);
+      entry.readers--;
+      closeIfUnused(entry);
+    }
+  }
+
+  /** Closes a file as soon as its current reads have finished. */
+  close(path: string): void {
+    const entry = this.files.get(path);
+    if (entry === undefined) return;
+    this.files.delete(path);
+    entry.isEvicted = true;
+    closeIfUnused(entry);
+  }
+
+  private open(path: string): OpenFile {
+    if (this.files.size >= this.limit)
+      this.close([...this.files].reduce((oldest, each) => (each[1].lastUse < oldest[1].lastUse ? each : oldest))[0]);
+    const opening = this.disk.openFile(path, { hasSmallReads: true });
+    const entry = { opening, file: undefined, readers: 0, lastUse: 0, isEvicted: false };
+    this.files.set(path, entry);
+    return entry;
+  }
+}
+
+function closeIfUnused({ isEvicted, readers, file }: OpenFile): void {
+  // The file was only read, so a failure to close it loses nothing.
+  if (isEvicted && readers === 0) file?.close().catch(() => undefined);
+}

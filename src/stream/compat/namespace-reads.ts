@@ -1,0 +1,30 @@
+import type { LogIndex } from '../../base/index.js';
+import type { Glob, NamespaceFilter } from '../../event/index.js';
+import type { Search, SearchOptions } from '../event-index/index.js';
+import type { NamespaceListing } from '../namespace-list.js';
+import type { LogMatches, NamespaceCount, Turns } from '../ports.js';
+
+/** @deprecated Use `Stream.search` and `Stream.namespaces`. */
+export interface NamespaceReads {
+  matching(
+    namespaces: NamespaceFilter,
+    mayLookAhead?: () => boolean,
+  ): { next(from: LogIndex, to: LogIndex): Promise<LogMatches>; forget(): Promise<void> };
+  list(listing: { readonly glob: Glob; readonly after: string }): AsyncGenerator<NamespaceCount>;
+}
+
+interface Searchable {
+  search(namespaces: NamespaceFilter, options: SearchOptions): Search;
+  namespaces(listing: NamespaceListing, turns: Turns): AsyncGenerator<NamespaceCount>;
+}
+
+/** Searches always return records, the one form of result that has not changed. */
+export function namespaceReadsOf(stream: Searchable, turns: Turns): NamespaceReads {
+  return {
+    matching(namespaces) {
+      const search = stream.search(namespaces, { turns });
+      return { next: (from, to) => search.scan({ from, to }), forget: async () => search.forget() };
+    },
+    list: ({ glob, after }) => stream.namespaces({ namespaces: glob, after }, turns),
+  };
+}

@@ -1,0 +1,145 @@
+import { crc32 } from 'node:zlib';
+import { ByteSink, ByteSource } from '../../base/index.js';
+import { IndexFault } from './folder.js';
+
+/*
+ * A block is a node of a run's B-tree. Its rows are sorted by key and then by log index.
+ *
+ *     rows      key length (2 bytes), key, three varints (index, offset, count), postings
+ *     trailer   the start of each row (2 bytes each), the number of rows (2), CRC-32 (4)
+ *
+ * In a leaf, `index` is the record of the row's last posting, `count` the number of events in the row, and `offset` the
+ * number of events in the key's earlier rows. In an inner block, key and index repeat the last row of a child, and
+ * `offset` and `count` are the child's position and size in the file.
+ */
+
+const CHECKSUM_BYTES = 4;
+
+/** Appends the checksum of everything that was written from `start` on. */
+export function appendChecksum(sink: ByteSink, start: number, seed: number): void {
+  sink.uint32(crc32(sink.from(start), seed));
+}
+
+/** Verifies what {@link appendChecksum} protects, and returns it without the checksum. */
+export function verified(bytes: Uint8Array, seed: number, what: string): Buffer {
+  const end = bytes.byteLength - CHECKSUM_BYTES;
+  if (end > 0) {
+    const content = Buffer.from(bytes.buffer, bytes.byteOffset, end);
+    if (crc32(content, seed) === new ByteSource(bytes, end).uint32()) return content;
+  }
+  throw new IndexFault('corrupt', `checksum mismatch in ${what}`);
+}
+
+export interface Row {
+  readonly index: number;
+  readonly offset: number;
+  readonly count: number;
+  /** The range of the block's bytes that holds the postings. */
+  readonly start: number;
+  readonly end: number;
+}
+
+export class Block {
+  readonly bytes: Buffer;
+  readonly rows: number;
+  private readonly trailer: number;
+
+  /** `bytes` must have been verified. */
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+    this.rows = this.uint16(bytes.byteLength - 2);
+    this.trailer = bytes.byteLength - 2 - 2 * this.rows;
+  }
+
+  key(row: number): string {
+    const start = this.startOf(row);
+    return this.bytes.toString('latin1', start + 2, start + 2 + this.uint16(start));
+  }
+
+  row(row: number): Row {
+    const source = this.afterKey(row);
+    const index = source.varint();
+    const offset = source.varint();
+    const count = source.varint();
+    const end = row + 1 < this.rows ? this.startOf(row + 1) : this.trailer;
+    return { index, offset, count, start: source.position, end };
+  }
+
+  /** Negative if the row's key is less than `key`, and 0 if they are equal. */
+  compareKey(row: number, key: string): number {
+    const { bytes } = this;
+    const start = this.startOf(row) + 2;
+    const length = this.uint16(start - 2);
+    const shared = Math.min(length, key.length);
+    for (let at = 0; at < shared; at++) {
+      const difference = (bytes[start + at] ?? 0) - key.charCodeAt(at);
+      if (difference !== 0) return difference;
+    }
+    return length - key.length;
+  }
+
+  /** The first row at or after a key and log index, or `rows` if there is none. */
+  lowerBound(key: string, index: number): number {
+    let low = 0;
+    let high = this.rows;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const order = this.compareKey(middle, key) || this.afterKey(middle).varint() - index;
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  private afterKey(row: number): ByteSource {
+    const start = this.startOf(row);
+    return new ByteSource(this.bytes, start + 2 + this.uint16(start));
+  }
+
+  private startOf(row: number): number {
+    return this.uint16(this.trailer + 2 * row);
+  }
+
+  private uint16(at: number): number {
+    return (this.bytes[at] ?? 0) | ((this.bytes[at + 1] ?? 0) << 8);
+  }
+}
+
+/** A lookup reads and verifies one leaf per run, so blocks are small. */
+const BLOCK_BYTES = 2048;
+/** Keeps the tree shallow if keys are long. */
+const ROWS_MIN = 8;
+
+export class BlockBuilder {
+  /** Write a row's postings here after {@link addRow}. */
+  readonly sink = new ByteSink(2 * BLOCK_BYTES);
+  lastKey = '';
+  lastIndex = 0;
+  private readonly starts: number[] = [];
+
+  get isFull(): boolean {
+    return this.sink.byteLength >= BLOCK_BYTES && this.starts.length >= ROWS_MIN;
+  }
+
+  addRow(key: string, index: number, offset: number, count: number): void {
+    const { sink } = this;
+    this.starts.push(sink.byteLength);
+    sink.uint16(key.length);
+    sink.latin1(key);
+    sink.varint(index);
+    sink.varint(offset);
+    sink.varint(count);
+    this.lastKey = key;
+    this.lastIndex = index;
+  }
+
+  /** Appends the block to `target` and starts the next one. */
+  finish(target: ByteSink, seed: number): void {
+    const { sink, starts } = this;
+    for (const start of starts) sink.uint16(start);
+    sink.uint16(starts.length);
+    appendChecksum(sink, 0, seed);
+    sink.moveTo(target);
+    starts.length = 0;
+  }
+}

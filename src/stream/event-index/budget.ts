@@ -1,0 +1,94 @@
+import { LIMITS } from '../../base/index.js';
+import { type Clock, Semaphore, type Timer } from '../../raft-group/index.js';
+import { ReadTurns } from '../read-turns.js';
+import type { BlockBudget, Run } from './run.js';
+
+/** An index that is in use. */
+export interface BudgetUser {
+  /** The memory that {@link shrink} would free. */
+  readonly freeableBytes: number;
+  shrink(): void;
+  /** Called every `LIMITS.indexTickMs`. */
+  tick(): void;
+}
+
+/** The memory and CPU time that the indexes of all streams on a node share. */
+export class IndexBudget implements BlockBudget {
+  /** Separate from the readers' turns, so that scans cannot starve a rebuild. */
+  readonly turns: ReadTurns;
+  readonly updates = new Semaphore(4);
+  readonly flushes = new Semaphore(4);
+  readonly merges = new Semaphore(1);
+  private readonly clock: Clock;
+  /** The size of each user's memory tables. */
+  private readonly users = new Map<BudgetUser, number>();
+  private tableBytes = 0;
+  /** The size of each run's cached blocks, in the order in which the runs began to cache. */
+  private readonly runs = new Map<Run, number>();
+  private blockBytes = 0;
+  private timer: Timer | undefined;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+    this.turns = new ReadTurns(clock);
+  }
+
+  get memoryBytes(): number {
+    return this.tableBytes + this.blockBytes;
+  }
+
+  /** If true, no memory table may grow. */
+  get isExhausted(): boolean {
+    return this.tableBytes >= LIMITS.indexTablesBytes;
+  }
+
+  /** Registers a user, or updates the size of its memory tables. */
+  use(user: BudgetUser, bytes: number): void {
+    this.tableBytes += bytes - (this.users.get(user) ?? 0);
+    this.users.set(user, bytes);
+    this.schedule();
+  }
+
+  leave(user: BudgetUser): void {
+    this.tableBytes -= this.users.get(user) ?? 0;
+    this.users.delete(user);
+    if (this.users.size > 0) return;
+    this.timer?.cancel();
+    this.timer = undefined;
+  }
+
+  /** Shrinks the largest user if growing tables take half the budget. The other half is for tables being flushed. */
+  relieve(): void {
+    if (this.tableBytes < LIMITS.indexTablesBytes / 2) return;
+    let total = 0;
+    let largest: BudgetUser | undefined;
+    for (const user of this.users.keys()) {
+      total += user.freeableBytes;
+      if (user.freeableBytes > (largest?.freeableBytes ?? 0)) largest = user;
+    }
+    if (total >= LIMITS.indexTablesBytes / 2) largest?.shrink();
+  }
+
+  charge(run: Run, bytes: number): void {
+    this.runs.set(run, (this.runs.get(run) ?? 0) + bytes);
+    this.blockBytes += bytes;
+    for (const oldest of this.runs.keys()) {
+      if (this.blockBytes <= LIMITS.indexCacheBytes) return;
+      this.evict(oldest);
+    }
+  }
+
+  evict(run: Run): void {
+    this.blockBytes -= this.runs.get(run) ?? 0;
+    this.runs.delete(run);
+    run.cached.clear();
+  }
+
+  private schedule(): void {
+    this.timer ??= this.clock.after(LIMITS.indexTickMs, () => {
+      this.timer = undefined;
+      for (const user of [...this.users.keys()]) user.tick();
+      if (this.users.size > 0) this.schedule();
+    });
+  }
+}

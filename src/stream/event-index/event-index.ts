@@ -1,0 +1,329 @@
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
+import { isSamePlace, type LogRecord, type LogTail } from '../../wire/index.js';
+import type { CommittedLog } from '../ports.js';
+import { inTurns } from '../read-turns.js';
+import type { BudgetUser, IndexBudget } from './budget.js';
+import { IndexFault, type IndexFolder } from './folder.js';
+import { IndexTree, isRunName } from './index-tree.js';
+
+/** The Raft group of a stream, as its index sees it. */
+export interface IndexedLog extends CommittedLog {
+  readonly incarnation: string;
+  readonly begin: LogTail;
+  readonly storedBytes: number;
+  readonly state: {
+    readonly appliedIndex: LogIndex;
+    readonly appliedBytes: number;
+    readonly machine: { readonly nextCounter: number };
+  };
+}
+
+export interface IndexObserver {
+  /** Called periodically while the index is far behind the log, and with 0 when it has caught up. */
+  building(remainingEvents: number): void;
+  /** The index is corrupt and will be rebuilt. */
+  discarded(reason: string): void;
+  /** The index cannot be updated for now. */
+  paused(reason: string): void;
+}
+
+export interface EventIndexOptions {
+  readonly log: IndexedLog;
+  readonly stored: Pick<GroupLog, 'read'> & { readonly indexFolder: IndexFolder };
+  readonly budget: IndexBudget;
+  readonly clock: Clock;
+  readonly observer: IndexObserver | undefined;
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** At most one task of each kind runs at a time. */
+type Task = 'update' | 'flush' | 'compact' | 'discard';
+
+/**
+ * Keeps the index of a stream up to date. It holds only applied records, which no leader can replace. They are added
+ * in groups in the background, and before a query that needs them. An idle index is closed.
+ */
+export class EventIndex implements BudgetUser {
+  readonly log: IndexedLog;
+  private readonly options: EventIndexOptions;
+  private tree: IndexTree | undefined;
+  private readonly tasks = new Map<Task, Promise<void>>();
+  private merging: AbortController | undefined;
+  private timer: Timer | undefined;
+  /** Less log than this is cheaper to index again than to store. */
+  private readonly smallBytes: number;
+  /** The size of the records that were applied, less the size of those that were indexed since. */
+  private debtBytes: number;
+  private readonly seen: { appliedBytes: number; beginIndex: number };
+  private readonly due = { flush: false, compact: false };
+  private usedMs = 0;
+  private pausedUntilMs = Number.NEGATIVE_INFINITY;
+  private reportedMs: number | undefined;
+  private isStopped = false;
+
+  constructor(options: EventIndexOptions) {
+    const { log, stored } = options;
+    this.options = options;
+    this.log = log;
+    this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
+    this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
+    this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
+  }
+
+  get isOpen(): boolean {
+    return this.tree !== undefined;
+  }
+
+  /** The number of applied events that an open index does not cover yet. */
+  get lagEvents(): number {
+    if (this.tree === undefined) return 0;
+    const { state, begin } = this.log;
+    return Math.max(0, state.machine.nextCounter - Math.max(begin.nextCounter, this.tree.tail.nextCounter));
+  }
+
+  /** Whether writes outpace the index, so that new ones must {@link throttle}. */
+  get isOverloaded(): boolean {
+    const isBehind = this.debtBytes > LIMITS.indexDebtBytes || (this.tree?.runs.length ?? 0) > LIMITS.indexRuns;
+    return isBehind && !this.isPaused;
+  }
+
+  /** Delays one write. The delay is limited, so a stuck index cannot block writes. */
+  async throttle(arrivedMs: number): Promise<void> {
+    while (this.isOverloaded && this.options.clock.nowMs() - arrivedMs < LIMITS.indexThrottleMs)
+      await new Promise<void>((resolve) => this.options.clock.after(THROTTLE_STEP_MS, resolve));
+  }
+
+  /** Call after records were applied or removed. */
+  notice(): void {
+    const { seen, log } = this;
+    this.debtBytes += log.state.appliedBytes - seen.appliedBytes;
+    seen.appliedBytes = log.state.appliedBytes;
+    if (this.debtBytes < this.smallBytes && seen.beginIndex === log.begin.index) return;
+    this.due.compact ||= seen.beginIndex !== log.begin.index;
+    seen.beginIndex = log.begin.index;
+    if (this.isPaused) return;
+    // The acknowledgements of these records go out first.
+    this.timer ??= this.options.clock.after(1, () => {
+      this.timer = undefined;
+      this.proceed();
+    });
+  }
+
+  /**
+   * Runs a query, after indexing the applied records up to `through` unless that would take long. The caller must scan
+   * the log after `tree.tail`, and all of it if the result is undefined. The query may run more than once.
+   */
+  async query<Result>(through: number, run: (tree: IndexTree) => Promise<Result>): Promise<Result | undefined> {
+    const target = Math.min(through, this.log.state.appliedIndex);
+    for (;;) {
+      this.usedMs = this.options.clock.nowMs();
+      while ((this.tree?.tail.index ?? -1) < target && !this.isFarBehind && this.canUpdate) await this.update();
+      const { tree } = this;
+      if (tree === undefined) return undefined;
+      const { version } = tree;
+      try {
+        return await run(tree);
+      } catch (error) {
+        if (error instanceof FlotillaError) throw error;
+        if (tree !== this.tree || version !== tree.version) continue;
+        if (!(error instanceof IndexFault)) throw error;
+        if (error.kind === 'corrupt') this.fail(error);
+        return undefined;
+      }
+    }
+  }
+
+  get freeableBytes(): number {
+    return this.due.flush ? 0 : (this.tree?.active.memoryBytes ?? 0);
+  }
+
+  shrink(): void {
+    this.due.flush = true;
+    this.proceed();
+  }
+
+  tick(): void {
+    this.proceed();
+    this.reportProgress();
+    const { tree } = this;
+    if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
+    if (this.options.clock.nowMs() - this.usedMs < LIMITS.indexIdleMs) return;
+    if (tree.active.logBytes >= this.smallBytes) {
+      this.shrink();
+      return;
+    }
+    this.debtBytes = tree.active.logBytes;
+    this.close();
+    this.options.budget.leave(this);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.timer?.cancel();
+    this.close();
+    this.options.budget.leave(this);
+  }
+
+  private get isPaused(): boolean {
+    return this.isStopped || this.options.clock.nowMs() < this.pausedUntilMs;
+  }
+
+  private get isBehind(): boolean {
+    return (this.tree?.tail.index ?? -1) < this.log.state.appliedIndex;
+  }
+
+  private get isFarBehind(): boolean {
+    const { lagEvents, log } = this;
+    if (lagEvents === 0) return false;
+    const eventBytes = log.storedBytes / (log.state.machine.nextCounter - log.begin.nextCounter);
+    return lagEvents > LIMITS.indexWaitEvents || lagEvents * eventBytes > LIMITS.indexWaitBytes;
+  }
+
+  private get canUpdate(): boolean {
+    if (this.isPaused || this.tasks.has('discard')) return false;
+    return this.tree === undefined || !(this.options.budget.isExhausted || this.isFull(this.tree));
+  }
+
+  /** The limit on log bytes bounds the work after a restart. */
+  private isFull({ active }: IndexTree): boolean {
+    const limit = Math.min(LIMITS.indexTableBytes, 2 * this.options.stored.indexFolder.segmentBytes);
+    return active.memoryBytes >= limit || active.logBytes >= limit;
+  }
+
+  /** Starts the tasks that are due. */
+  private proceed(): void {
+    const { tree, tasks, due, log } = this;
+    const { budget } = this.options;
+    if (this.isPaused || tasks.has('discard')) return;
+    if (tree !== undefined && tree.tail.index < log.begin.index) {
+      // A snapshot or retention has overtaken the index.
+      this.discard();
+      return;
+    }
+    if (tree !== undefined && !tree.frozen && !tasks.has('update') && (due.flush || this.isFull(tree))) {
+      due.flush = false;
+      tree.freeze();
+    }
+    if (tree?.frozen !== undefined) void this.start('flush', () => budget.flushes.run(() => tree.flush()));
+    if (tree !== undefined && due.compact && !tasks.has('compact')) {
+      due.compact = false;
+      this.merging = new AbortController();
+      const { signal } = this.merging;
+      void this.start('compact', () => tree.compact(log.begin.index, signal));
+    }
+    if (this.isBehind && this.canUpdate) void this.update();
+  }
+
+  /** Starts a task, or joins the one that is running. Never rejects. */
+  private start(task: Task, run: () => Promise<void>): Promise<void> {
+    const finish = (): void => {
+      this.tasks.delete(task);
+      if (this.isStopped) return;
+      if (task === 'flush') this.due.compact = true;
+      this.options.budget.use(this, this.tree?.tableBytes ?? 0);
+      this.options.budget.relieve();
+      this.proceed();
+    };
+    const running =
+      this.tasks.get(task) ??
+      run()
+        .catch((error: unknown) => this.fail(error))
+        .then(finish);
+    this.tasks.set(task, running);
+    return running;
+  }
+
+  /** Opens the index, or adds the next records to it. */
+  private update(): Promise<void> {
+    const { tree } = this;
+    const { budget, clock } = this.options;
+    this.usedMs = clock.nowMs();
+    return this.start('update', () => budget.updates.run(() => (tree === undefined ? this.open() : this.extend(tree))));
+  }
+
+  private async open(): Promise<void> {
+    const { log, stored, budget } = this.options;
+    // After a restart, a run may cover records that this node does not yet know to be committed.
+    const contains = async (tail: LogTail): Promise<boolean> =>
+      isSamePlace(tail, (await stored.read(tail.index, tail.index, 1))[0]);
+    const { incarnation, begin } = log;
+    const tree = await IndexTree.load({ folder: stored.indexFolder, budget, incarnation }, { begin, contains });
+    if (this.isStopped) return;
+    this.tree = tree;
+    this.due.compact = true;
+    if (!this.isBehind) this.debtBytes = 0;
+    this.reportProgress();
+  }
+
+  private async extend(tree: IndexTree): Promise<void> {
+    const { log, budget } = this.options;
+    if (budget.turns.isDue) await budget.turns.next();
+    const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, 4 * this.smallBytes);
+    await inTurns(budget.turns, this.adding(tree, records));
+    if (!this.isBehind) this.debtBytes = 0;
+  }
+
+  private *adding({ active }: IndexTree, records: readonly LogRecord[]): Work<void> {
+    for (const record of records) {
+      yield* active.adding(record);
+      this.debtBytes = Math.max(0, this.debtBytes - record.bytes.byteLength);
+      if (active.memoryBytes >= LIMITS.indexTableBytes) return;
+    }
+  }
+
+  private fail(error: unknown): void {
+    const { observer, onFatal } = this.options;
+    if (this.isStopped || this.tasks.has('discard')) return;
+    if (error instanceof IndexFault && error.kind === 'corrupt') {
+      observer?.discarded(error.message);
+      this.discard();
+    } else if (error instanceof IndexFault || error instanceof FlotillaError) {
+      const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
+      if (!isOvertaken) this.pause(error);
+    } else {
+      this.stop();
+      onFatal(error);
+    }
+  }
+
+  private pause({ message }: Error): void {
+    const { clock, observer } = this.options;
+    if (clock.nowMs() > this.pausedUntilMs + LIMITS.indexIdleMs) observer?.paused(message);
+    this.pausedUntilMs = clock.nowMs() + LIMITS.indexRetryMs;
+    this.due.compact = true;
+  }
+
+  /** Deletes the index, which is then built again from the log. */
+  private discard(): void {
+    const { indexFolder } = this.options.stored;
+    const running = [...this.tasks.values()];
+    const remove = async (): Promise<void> => {
+      await Promise.all(running);
+      // Runs go first, so that a crash leaves none that points to a missing copy.
+      const names = await indexFolder.list();
+      for (const name of new Set([...names.filter(isRunName), ...names])) await indexFolder.remove(name);
+    };
+    this.close();
+    void this.start('discard', () => remove().catch((error: Error) => this.pause(error)));
+  }
+
+  private close(): void {
+    this.merging?.abort();
+    this.tree?.close();
+    this.tree = undefined;
+    this.due.flush = false;
+  }
+
+  private reportProgress(): void {
+    const { clock, observer } = this.options;
+    const { reportedMs, isFarBehind } = this;
+    if (this.tree === undefined) return;
+    if (reportedMs === undefined ? !isFarBehind : isFarBehind && clock.nowMs() - reportedMs < PROGRESS_MS) return;
+    this.reportedMs = isFarBehind ? clock.nowMs() : undefined;
+    observer?.building(isFarBehind ? this.lagEvents : 0);
+  }
+}
+
+const THROTTLE_STEP_MS = 5;
+const PROGRESS_MS = 10_000;

@@ -1,0 +1,42 @@
+/** A file that is being written. */
+export interface IndexOutput {
+  write(content: Uint8Array, position: number): void;
+}
+
+/** The directory that holds one stream's index. Storage implements it, and rejects with {@link IndexFault}. */
+export interface IndexFolder {
+  /** The size of a log segment. Index files scale with it, so that retention frees both at a similar rate. */
+  readonly segmentBytes: number;
+  hasSpaceFor(bytes: number): boolean;
+  list(): Promise<string[]>;
+  /** Reads exactly `bytes` bytes. */
+  read(name: string, position: number, bytes: number): Promise<Uint8Array>;
+  /** Opens or creates a file, runs `fill`, and fsyncs the content. */
+  write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void>;
+  /** Renames a file, and makes all names in the directory durable. */
+  rename(from: string, to: string): Promise<void>;
+  remove(name: string): Promise<void>;
+  /** Closes the files that were kept open for reading. */
+  closeFiles(): void;
+  /** Runs `mergeRuns` on another thread. Undefined if the disk is simulated. */
+  readonly mergeInThread: ((job: MergeJob, signal: AbortSignal) => Promise<void>) | undefined;
+}
+
+export interface MergeJob {
+  /** Consecutive runs, oldest first. */
+  readonly inputs: readonly string[];
+  readonly output: string;
+  /** Retention has removed the records up to this log index. */
+  readonly removedThrough: number;
+}
+
+/** An index file cannot be used. Callers never see this error, because the log can answer every query. */
+export class IndexFault extends Error {
+  /** `corrupt`: the index must be rebuilt. `unavailable`: the operation may succeed later. */
+  readonly kind: 'corrupt' | 'unavailable';
+
+  constructor(kind: IndexFault['kind'], message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.kind = kind;
+  }
+}

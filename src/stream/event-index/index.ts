@@ -1,0 +1,10 @@
+export { IndexBudget } from './budget.js';
+export { childPostings } from './children.js';
+export { EventIndex, type IndexObserver } from './event-index.js';
+export { IndexFault, type IndexFolder, type IndexOutput, type MergeJob } from './folder.js';
+export type { IndexTree } from './index-tree.js';
+export { mergeRuns } from './merge.js';
+export { countNamespaces } from './namespace-counts.js';
+export { actorIn, copyOf, recordOf } from './point-lookup.js';
+export type { Span } from './posting.js';
+export { Search, type SearchOptions } from './search.js';

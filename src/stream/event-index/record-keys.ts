@@ -1,0 +1,182 @@
+import { type ByteSink, firstWhere, present, type Work } from '../../base/index.js';
+import { batchesOf, type LogRecord, openingStoredBatch } from '../../wire/index.js';
+import { appendChecksum } from './block.js';
+import { copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.js';
+import { counterKey, KEY_KINDS, keyOf } from './keys.js';
+import type { Posting } from './posting.js';
+
+/** A namespace is read from the log if it has at least this share and this many bytes of a record; else it is copied. */
+const LOG_SHARE = 1 / 16;
+const LOG_BYTES = 2048;
+/** A batch stores a repeated type once, and a copy stores it per event. This limits the growth per event. */
+const GROWTH_BYTES = 256;
+const EVENTS_AT_ONCE = 512;
+
+/**
+ * The posting of a record key points to one locator per event: the distance from the event's copy to the first locator
+ * (4 bytes) and the length of the copy (4 bytes; 0 if there is none). Copies verify themselves, so locators need no
+ * checksum.
+ */
+export const LOCATOR_BYTES = 8;
+/** The `firstActor` of a record whose events have different actors. */
+export const MIXED_ACTORS = 0;
+
+/** Receives the copies of a record. */
+export interface CopyTarget {
+  readonly sink: ByteSink;
+  /** The address of the sink's first byte. */
+  readonly address: number;
+  readonly seed: number;
+}
+
+/** A posting under construction. */
+export class KeyEntry implements Posting {
+  readonly key: string;
+  readonly index: number;
+  count = 0;
+  first = 0;
+  last = 0;
+  firstActor = 0;
+  lastActor = 0;
+  address = 0;
+  length = 0;
+  eventBytes = 0;
+
+  constructor(key: string, index: number) {
+    this.key = key;
+    this.index = index;
+  }
+
+  add(counter: number, actor: number): void {
+    if (this.count++ === 0) {
+      this.first = counter;
+      this.firstActor = actor;
+    }
+    this.last = counter;
+    this.lastActor = actor;
+  }
+}
+
+/** Derives the keys of one record with events, and copies the events that would be expensive to read from the log. */
+export class RecordKeys {
+  private readonly record: LogRecord;
+  private readonly batches: OpenBatch[] = [];
+  private readonly namespaces = new Map<string, KeyEntry>();
+  /** By position in the record: the event's namespace, and the counter of the next event in that namespace. */
+  private readonly entries: KeyEntry[];
+  private readonly following: number[];
+  private eventBytes = 0;
+
+  constructor(record: LogRecord) {
+    this.record = record;
+    this.entries = new Array(record.eventCount);
+    this.following = new Array(record.eventCount);
+  }
+
+  *deriving(copies: CopyTarget): Work<KeyEntry[]> {
+    const { record } = this;
+    for (const stored of batchesOf(record)) {
+      const batch = { header: stored.header, body: yield* openingStoredBatch(stored) };
+      const known: KeyEntry[] = [];
+      this.batches.push(batch);
+      for (let from = 0; from < batch.header.count; from += EVENTS_AT_ONCE) {
+        this.group(batch, from, known);
+        yield;
+      }
+    }
+    const keys = [...this.namespaces.values()];
+    const mayCopy = this.eventBytes <= record.bytes.byteLength + GROWTH_BYTES * record.eventCount;
+    const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
+    let copied = 0;
+    for (const entry of keys) {
+      if (entry.eventBytes >= copiedBelow) continue;
+      this.copy(entry, copies);
+      copied += entry.count;
+      if (copied % EVENTS_AT_ONCE < entry.count) yield;
+    }
+    keys.push(this.recordKey(copied > 0 ? copies : undefined));
+    return this.batches.some(({ body }) => body.columns.parents) ? keys.concat(yield* this.parentKeys()) : keys;
+  }
+
+  /** `known` caches the entries of the batch's distinct namespaces. */
+  private group({ header, body }: OpenBatch, from: number, known: KeyEntry[]): void {
+    const { firstCounter } = this.record;
+    const end = Math.min(header.count, from + EVENTS_AT_ONCE);
+    for (let position = from; position < end; position++) {
+      const distinct = body.namespaceIndexOf(position);
+      known[distinct] ??= this.entryOf(body.namespaceOf(position));
+      const entry = known[distinct];
+      const counter = header.baseCounter + position;
+      const bytes = copiedSize(body, position);
+      if (entry.count > 0) this.following[entry.last - firstCounter] = counter;
+      this.entries[counter - firstCounter] = entry;
+      entry.add(counter, header.actor);
+      entry.eventBytes += bytes;
+      this.eventBytes += bytes;
+    }
+  }
+
+  private entryOf(namespace: string): KeyEntry {
+    const known = this.namespaces.get(namespace);
+    if (known !== undefined) return known;
+    const entry = new KeyEntry(keyOf(namespace), this.record.index);
+    this.namespaces.set(namespace, entry);
+    return entry;
+  }
+
+  private copy(entry: KeyEntry, { sink, address, seed }: CopyTarget): void {
+    const start = sink.byteLength;
+    writeKey(sink, entry.key);
+    for (let next: number | undefined = entry.first; next !== undefined; ) {
+      const batch = this.batchOf(next);
+      writeEvent(sink, batch, next - batch.header.baseCounter);
+      next = this.following[next - this.record.firstCounter];
+    }
+    appendChecksum(sink, start, seed);
+    entry.address = address + start;
+    entry.length = sink.byteLength - start;
+  }
+
+  private batchOf(counter: number): OpenBatch {
+    const next = firstWhere(this.batches, ({ header }) => header.baseCounter > counter);
+    return present(this.batches[next - 1], 'the event is in this record');
+  }
+
+  private recordKey(copies: CopyTarget | undefined): KeyEntry {
+    const { index, firstCounter, eventCount } = this.record;
+    const last = firstCounter + eventCount - 1;
+    const { actor } = this.batchOf(last).header;
+    const entry = new KeyEntry(counterKey(KEY_KINDS.record, last), index);
+    entry.add(firstCounter, this.batches.every(({ header }) => header.actor === actor) ? actor : MIXED_ACTORS);
+    entry.add(last, actor);
+    entry.count = eventCount;
+    if (copies === undefined) return entry;
+    entry.address = copies.address + copies.sink.byteLength;
+    entry.length = LOCATOR_BYTES * eventCount;
+    for (const { address, length } of this.entries) {
+      copies.sink.uint32(length > 0 ? entry.address - address : 0);
+      copies.sink.uint32(length);
+    }
+    return entry;
+  }
+
+  /** A parent key points to the copy that holds all its children in this record, or else to the record. */
+  private *parentKeys(): Work<KeyEntry[]> {
+    const parents = new Map<number, KeyEntry>();
+    for (const { header, body } of this.batches) {
+      for (let position = 0; position < header.count; position++) {
+        if (position % EVENTS_AT_ONCE === 0) yield;
+        const parent = body.parentOf(position)?.counter;
+        if (parent === undefined) continue;
+        const counter = header.baseCounter + position;
+        const { address, length } = present(this.entries[counter - this.record.firstCounter], 'it was grouped');
+        const entry = parents.get(parent) ?? new KeyEntry(counterKey(KEY_KINDS.parent, parent), this.record.index);
+        entry.length = entry.count === 0 || (entry.address === address && entry.length === length) ? length : 0;
+        entry.address = address;
+        entry.add(counter, header.actor);
+        parents.set(parent, entry);
+      }
+    }
+    return [...parents.values()];
+  }
+}

@@ -1,0 +1,89 @@
+import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
+import type { Event, EventId, StoredBatch } from '../event/index.js';
+import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
+import { actorIn, copyOf, type EventIndex, recordOf } from './event-index/index.js';
+import type { Turns } from './ports.js';
+import { inTurns } from './read-turns.js';
+import { firstOf, type StreamGroup } from './stream-group.js';
+
+export interface LocatedEvent {
+  readonly id: EventId;
+  /** The record that holds it. */
+  readonly index: LogIndex;
+}
+
+/** Decoding a cached record with up to this many events is cheaper than an index lookup. */
+const DECODED_EVENTS = 16;
+
+/** Finds committed events by counter. Each call returns undefined if the event does not exist or was removed. */
+export class EventLookup {
+  private readonly group: StreamGroup;
+  private readonly index: EventIndex;
+  /** Every read asks for the last event of the stream. */
+  private newest: LocatedEvent | undefined;
+
+  constructor(group: StreamGroup, index: EventIndex) {
+    this.group = group;
+    this.index = index;
+  }
+
+  async locate(sought: Counter): Promise<LocatedEvent | undefined> {
+    if (this.isRemoved(sought)) return undefined;
+    if (this.newest?.id.counter === sought) return this.newest;
+    const found = await this.find(sought);
+    if (found !== undefined && sought > (this.newest?.id.counter ?? 0)) this.newest = found;
+    return found;
+  }
+
+  async get(sought: Counter, turns: Turns): Promise<Event | undefined> {
+    if (this.isRemoved(sought)) return undefined;
+    const cached = this.cached(sought);
+    const indexed =
+      cached !== undefined && cached.eventCount <= DECODED_EVENTS ? undefined : await this.fromIndex(sought);
+    if (typeof indexed === 'object') return indexed;
+    if (cached === undefined || cached.eventCount > DECODED_EVENTS) await turns.reserve?.();
+    const batch = batchIn(cached ?? (await this.read(sought, indexed)), sought);
+    return batch && eventIn(batch, await inTurns(turns, openingStoredBatch(batch)), sought - batch.header.baseCounter);
+  }
+
+  /** The event's copy, or else the log index of its record. */
+  private fromIndex(sought: Counter): Promise<Event | number | undefined> {
+    return this.index.query(this.group.commitIndex, async (tree) => {
+      const record = await recordOf(tree, sought);
+      if (record === undefined || record.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
+      return (await copyOf(tree, record, sought)) ?? record.index;
+    });
+  }
+
+  private async find(sought: Counter): Promise<LocatedEvent | undefined> {
+    const { group, index } = this;
+    const cached = this.cached(sought);
+    // A plain read locates its bounds too, and should neither open the index nor wait for it.
+    const posting = cached || !index.isOpen ? undefined : await index.query(0, (tree) => recordOf(tree, sought));
+    const actor = posting && actorIn(posting, sought);
+    if (posting !== undefined && actor !== undefined && posting.index <= group.commitIndex)
+      return { id: { counter: sought, actor: actorId(actor) }, index: logIndex(posting.index) };
+    const record = cached ?? (await this.read(sought, posting?.index));
+    const batch = batchIn(record, sought);
+    return record && batch && { id: { counter: sought, actor: batch.header.actor }, index: record.index };
+  }
+
+  private isRemoved(sought: Counter): boolean {
+    return sought < firstOf(this.group).firstCounter;
+  }
+
+  private cached(sought: Counter): LogRecord | undefined {
+    const record = this.group.cachedRecordOf(sought);
+    return record !== undefined && record.index <= this.group.commitIndex ? record : undefined;
+  }
+
+  private async read(sought: Counter, known: number | undefined): Promise<LogRecord | undefined> {
+    const { group } = this;
+    const index = known === undefined ? await group.indexOfCounter(sought) : logIndex(known);
+    return index === undefined || index > group.commitIndex ? undefined : (await group.read(index, index, 1))[0];
+  }
+}
+
+function batchIn(record: LogRecord | undefined, sought: Counter): StoredBatch | undefined {
+  return record && batchesOf(record).find(({ header }) => sought < header.baseCounter + header.count);
+}

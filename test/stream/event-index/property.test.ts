@@ -1,0 +1,147 @@
+/** Every query gives the answer of a full scan, whatever happens to the log and to the index files. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { fateOf } from '../../support/fakes/group-parts.js';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+import { scaled } from '../../support/scale.js';
+import { compareWithScan, Draws } from './scan-model.js';
+
+const ACTORS = [1, 2, 3];
+const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);
+
+/** Appends one record of up to three batches. */
+async function append(cluster: TestCluster, leader: number, draws: Draws) {
+  const stream = cluster.stream(leader);
+  for (let batches = draws.pick([1, 1, 3]); batches > 0; batches--)
+    fateOf(stream.proposeFor(actorId(draws.pick([1, 1, 1, 2])), packBody(draws.batch(stream.state.nextCounter))));
+  await cluster.commitIsKnown();
+}
+
+async function leaderAmong(cluster: TestCluster, actors: number[]) {
+  const find = () => actors.filter((actor) => cluster.stream(actor).group.leadsWithCertainty);
+  await cluster.advanceUntil('one node leads', 20_000, () => find().length === 1);
+  return find()[0] ?? assert.fail();
+}
+
+function restart(cluster: TestCluster, actor: number, cutsPower: boolean) {
+  const files = filesOf(cluster, actor);
+  cluster.crash(actor, 'refused');
+  if (cutsPower) files.cutPower();
+  cluster.start(actor);
+}
+
+async function retain(cluster: TestCluster, leader: number, maxEvents: number) {
+  fateOf(cluster.stream(leader).changeSettings({ maxEvents }));
+  await cluster.advance(2 * LIMITS.retentionCheckMs);
+  fateOf(cluster.stream(leader).changeSettings({ maxEvents: 1_000_000 }));
+}
+
+const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Draws) => unknown> = {
+  retention: (cluster, leader, draws) => retain(cluster, leader, 50 + draws.below(1500)),
+  async truncation(cluster, leader, draws) {
+    cluster.cut(leader);
+    await append(cluster, leader, draws);
+    await append(
+      cluster,
+      await leaderAmong(
+        cluster,
+        ACTORS.filter((actor) => actor !== leader),
+      ),
+      draws,
+    );
+    cluster.heal();
+    await cluster.advance(500);
+  },
+  async snapshot(cluster, leader, draws) {
+    const { actor, storage } = cluster.node((leader % 3) + 1);
+    const { snapshots } = storage;
+    cluster.cut(actor);
+    for (let count = 0; count < 5; count++) await append(cluster, leader, draws);
+    await retain(cluster, leader, 2);
+    const isCut = () => cluster.stream(leader).group.begin.index > cluster.stream(actor).group.tail.index;
+    await cluster.advanceUntil('the log is cut', 60_000, isCut);
+    cluster.heal();
+    await cluster.advanceUntil('a snapshot is installed', 20_000, () => storage.snapshots > snapshots);
+  },
+  async crash(cluster, leader, draws) {
+    const actor = draws.pick(ACTORS);
+    filesOf(cluster, actor).changesMax = filesOf(cluster, actor).changes.length + draws.below(40);
+    for (let count = 0; count < 6; count++) await append(cluster, leader, draws);
+    restart(cluster, actor, draws.random() < 0.5);
+  },
+  corruption(cluster, _, draws) {
+    for (const actor of ACTORS) {
+      const { files } = filesOf(cluster, actor);
+      if (files.size === 0) continue;
+      const [name, file] = draws.pick([...files]);
+      const at = draws.below(file.content.length);
+      const content = draws.pick([
+        Buffer.from(file.content.map((byte, position) => (position % 997 === at % 997 ? byte ^ 4 : byte))),
+        Buffer.from(file.content).fill(0, at),
+        file.content.subarray(0, at),
+        draws.pick([...files.values()]).content,
+        undefined,
+      ]);
+      if (content === undefined) files.delete(name);
+      else file.content = content;
+      if (draws.random() < 0.4) restart(cluster, actor, false);
+    }
+  },
+  async 'full disk'(cluster, leader, draws) {
+    filesOf(cluster, leader).isFull = true;
+    for (let count = 0; count < 10; count++) await append(cluster, leader, draws);
+    await compareWithScan(cluster, leader, draws);
+    filesOf(cluster, leader).isFull = false;
+  },
+};
+
+for (let seed = 1; seed <= scaled(3, 150); seed++) {
+  test(`indexed queries equal a full scan across faults, with seed ${seed}`, async () => {
+    const draws = new Draws(seededRandom(seed));
+    const cluster = new TestCluster({ cacheBytes: 20_000, segmentBytes: [2048, 16_384, 131_072][seed % 3] });
+    const faults = Object.values(FAULTS);
+    for (const fault of [...faults.map(() => draws.pick(faults)), ...faults]) {
+      const leader = await leaderAmong(cluster, ACTORS);
+      for (let count = draws.below(25); count >= 0; count--) await append(cluster, leader, draws);
+      await compareWithScan(cluster, leader, draws);
+      await fault(cluster, leader, draws);
+      await cluster.commitIsKnown();
+      for (const actor of ACTORS) await compareWithScan(cluster, actor, draws);
+    }
+  });
+}
+
+test('a crash at each step of a flush and a merge loses no durable run and changes no answer', async () => {
+  const fill = async (changesMax: number) => {
+    const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 512 });
+    await cluster.elect(1);
+    filesOf(cluster, 1).changesMax = changesMax;
+    const draws = new Draws(seededRandom(7));
+    for (let record = 0; record < 6; record++) {
+      const events = Array.from({ length: 12 }, () => ({
+        namespace: draws.namespace().slice(0, 20),
+        data: Buffer.alloc(50),
+      }));
+      await Promise.all([cluster.stream(1).submit(packBody(events)), cluster.commitIsKnown()]);
+    }
+    return cluster;
+  };
+  const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), 1);
+  const merge = changes.indexOf('create merge.tmp');
+  const end = changes.findLastIndex((change) => /^remove .*keys/.test(change)) + 1;
+  assert.ok(merge > 12 && end > merge, changes.join());
+  for (let step = merge - 12; step <= end; step++) {
+    for (const cutsPower of [false, true]) {
+      const cluster = await fill(step);
+      const files = filesOf(cluster, 1);
+      restart(cluster, 1, cutsPower);
+      await cluster.elect(1);
+      await compareWithScan(cluster, 1, new Draws(seededRandom(step)));
+      await cluster.settle();
+      assert.ok(!files.changes.includes('remove 0-0.events'), `the index was rebuilt after ${changes[step - 1]}`);
+      assert.ok(![...files.files.keys()].some((name) => name.endsWith('.tmp')));
+    }
+  }
+});

@@ -1,0 +1,154 @@
+/** What the index reads, and what it holds. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, counter, LIMITS } from '../../../src/base/index.js';
+import { compileConditions, compileGlob, type NewEvent } from '../../../src/event/index.js';
+import { UNDIVIDED } from '../../../src/stream/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { readWith } from '../../service/read-fixture.js';
+import { fateOf } from '../../support/fakes/group-parts.js';
+import { batch, GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+
+const data = Buffer.alloc(20);
+const ACCOUNTS = 2000;
+const aggregate = (number: number) => ({ globs: [`/accounts/${number}`, `/accounts/${number}/**`] });
+const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at % ACCOUNTS}/deposited`, data });
+const FIRST_ACCOUNT = [2, 2002, 4002, 6002, 8002];
+
+/** One node with 10,000 events in 100 records, none of them cached. */
+async function filled(eventAt = deposit) {
+  const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 64 * 1024 });
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  for (let first = 0; first < 10_000; first += 100) {
+    fateOf(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
+    await cluster.commitIsKnown();
+  }
+  await cluster.advance(LIMITS.indexTickMs);
+  const { storage, streams } = cluster.node(1);
+  return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
+}
+
+test('reads, gets, conditions and listings of one aggregate read a few index blocks and no log record', async () => {
+  const { stream, storage, files } = await filled();
+  const counters = async (request: Parameters<typeof readWith>[1]) => (await readWith(stream, request)).counters;
+  const queries: [() => Promise<unknown>, unknown][] = [
+    [() => counters({ filter: aggregate(1) }), FIRST_ACCOUNT],
+    [() => counters({ filter: aggregate(1), backwards: true, limit: 1 }), [8002]],
+    [() => counters({ filter: aggregate(1), last: 2 }), [6002, 8002]],
+    [() => counters({ filter: aggregate(1), latest: true }), [8002]],
+    [() => counters({ filter: aggregate(ACCOUNTS) }), []],
+    [async () => (await stream.events.get(counter(778), UNDIVIDED))?.namespace, '/accounts/777/deposited'],
+    [async () => (await stream['conditions'].look(compileConditions([aggregate(1)]))).brokenBy?.counter, 8002],
+    [
+      async () => (await stream.namespaces({ namespaces: compileGlob('/accounts/1/*'), after: '' }).next()).value.count,
+      5,
+    ],
+  ];
+  for (const [query, expected] of queries) {
+    [storage.readRequests, files.reads] = [0, 0];
+    assert.deepEqual(await query(), expected);
+    assert.equal(storage.readRequests, 0, String(query));
+    assert.ok(files.reads < 30, `${files.reads} reads for ${query}`);
+  }
+});
+
+test('bulk writes to a few namespaces are not copied', async () => {
+  const { stream, files } = await filled((at) => ({ namespace: `/bulk/${at % 4}`, data: Buffer.alloc(100) }));
+  assert.deepEqual(
+    [...files.files.keys()].filter((name) => !name.endsWith('.keys')),
+    [],
+  );
+  assert.equal((await readWith(stream, { filter: { globs: ['/bulk/1'] } })).counters.length, 2500);
+});
+
+test('an idle index holds no memory and no file, and opens again for a query', async () => {
+  const { cluster, stream, streams, files } = await filled();
+  await readWith(stream, { filter: aggregate(1) });
+  assert.ok(streams.indexMemoryBytes > 0 && files.openFiles > 0 && files.openFiles <= 8);
+  await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  assert.deepEqual([streams.indexMemoryBytes, files.openFiles], [0, 0]);
+  assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
+});
+
+test('retention frees the index files', async () => {
+  const { cluster, stream, files } = await filled();
+  const size = () => [...files.files.values()].reduce((sum, { content }) => sum + content.length, 0);
+  const before = size();
+  fateOf(stream.changeSettings({ maxEvents: 1000 }));
+  await cluster.advanceUntil('the index has shrunk', 20_000, () => size() < before / 4);
+  assert.deepEqual((await readWith(stream, { filter: aggregate(1999) })).counters, [10_000]);
+});
+
+test('a missing index is built in the background, and a corrupt one when a query meets it', async () => {
+  const { cluster, files } = await filled();
+  cluster.crash(1);
+  files.files.clear();
+  const { storage } = cluster.start(1);
+  await cluster.elect(1);
+  assert.ok(files.files.size > 0);
+  for (const { content } of files.files.values()) content.fill(1, 512);
+  for (const scans of [true, false]) {
+    storage.readRequests = 0;
+    assert.deepEqual((await readWith(cluster.stream(1), { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
+    assert.equal(storage.readRequests > 0, scans);
+    await cluster.advance(LIMITS.indexTickMs);
+  }
+});
+
+test('the leader delays writes while the index is behind, but not forever', async () => {
+  const { cluster, stream, files } = await filled();
+  files.changesMax = files.changes.length;
+  for (let count = 0; count < 40 && !stream.index.isOverloaded; count++)
+    await Promise.all([stream.submit(batch(1, 1024 * 1024)), cluster.commitIsKnown()]);
+  const delayed = fateOf(stream.submit(packBody([deposit(1)])));
+  await cluster.advance(LIMITS.indexThrottleMs / 2);
+  assert.deepEqual([delayed.value, delayed.code], [undefined, undefined]);
+  await cluster.advance(LIMITS.indexThrottleMs);
+  assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, [
+    ...FIRST_ACCOUNT,
+    delayed.value?.firstCounter,
+  ]);
+});
+
+test('thousands of children arrive in pages, in order and each once', async () => {
+  const id = { counter: counter(1), actor: actorId(1) };
+  const { stream } = await filled((at) => ({
+    ...deposit(at),
+    parentId: at % 2 ? id : { ...id, counter: counter(at || 1) },
+  }));
+  const root = (await stream.events.locate(id.counter)) ?? assert.fail();
+  const pages = [];
+  for await (const page of stream.descendants({ ...root, maxDepth: 2 }, stream.group.commitIndex)) pages.push(page);
+  assert.ok(pages.every(({ length }) => length <= 2048));
+  assert.deepEqual(
+    pages.flat().map((event) => event.id.counter),
+    Array.from({ length: 9999 }, (_, at) => at + 2),
+  );
+});
+
+test('a latest read lists the namespaces again if it cannot keep all their ids', async (t) => {
+  const { stream } = await filled();
+  const { latestCounters } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { latestCounters }));
+  Object.assign(LIMITS, { latestCounters: 700 });
+  const expected = Array.from({ length: ACCOUNTS }, (_, at) => 8001 + at);
+  assert.deepEqual((await readWith(stream, { latest: true })).counters, expected);
+  assert.deepEqual((await readWith(stream, { latest: true, backwards: true })).counters, expected.reverse());
+});
+
+test('the memory tables of many streams share one budget', async (t) => {
+  const { indexTablesBytes } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { indexTablesBytes }));
+  Object.assign(LIMITS, { indexTablesBytes: 400_000 });
+  const cluster = new TestCluster({ founders: [1], streams: 12, segmentBytes: 1024 * 1024 });
+  await cluster.advanceUntil('all streams are led', 5000, () => cluster.allLed);
+  for (let round = 0; round < 8; round++) {
+    for (const stream of cluster.node(1).streams.all) {
+      fateOf(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => deposit(100 * round + at)))));
+      await cluster.commitIsKnown();
+      assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, [2]);
+      assert.ok(stream['options'].budget.index['tableBytes'] <= 400_000);
+    }
+  }
+});

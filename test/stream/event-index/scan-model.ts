@@ -1,0 +1,186 @@
+/** Random events and queries, and the answers that a scan of the whole log gives. */
+import assert from 'node:assert/strict';
+import { actorId, counter, type Random } from '../../../src/base/index.js';
+import {
+  compileConditions,
+  compileNamespaces,
+  type Event,
+  formatEventId,
+  type NewEvent,
+} from '../../../src/event/index.js';
+import { type Stream, UNDIVIDED } from '../../../src/stream/index.js';
+import { batchesOf, eventsOf, eventToJson } from '../../../src/wire/index.js';
+import { readWith } from '../../service/read-fixture.js';
+import type { TestCluster } from '../../support/fakes/test-cluster.js';
+
+/** Includes names that are prefixes of each other, and names whose UTF-8 and UTF-16 orders differ. */
+const PARTS = ['1', '10', '1-', '2', 'é', '\uffee', '😀', '.x', 'X', 'long'.repeat(60)];
+
+export class Draws {
+  readonly random: Random;
+
+  constructor(random: Random) {
+    this.random = random;
+  }
+
+  below(count: number): number {
+    return Math.floor(this.random() * count);
+  }
+
+  pick<Item>(items: readonly Item[]): Item {
+    return items[this.below(items.length)] as Item;
+  }
+
+  maybe<Item>(item: Item, chance = 0.3): Item | undefined {
+    return this.random() < chance ? item : undefined;
+  }
+
+  namespace(): string {
+    const base = `/${this.pick(['a', 'a', 'b'])}/${this.pick(PARTS)}`;
+    return this.pick([base, `${base}/${this.pick(PARTS)}`, `/wide/${this.below(5000)}`, '/hot']);
+  }
+
+  globs(): string[] {
+    const name = this.namespace();
+    const globs = ['/a/**', '/a/1*', '/*/1/*', '**/é', '/**/*', '/wide/*', '/wide/*77', '/none/**'];
+    return this.pick([
+      [name],
+      [name, `${name}/**`],
+      [name, this.namespace()],
+      [this.pick(globs)],
+      [this.pick(globs), name],
+    ]);
+  }
+
+  batch(nextCounter: number): NewEvent[] {
+    const shared = this.maybe(this.namespace(), 0.15);
+    return Array.from({ length: this.pick([1, 1, 1, 2, 5, 30, 150]) }, (_, at) => {
+      const parent = Math.max(1, nextCounter + at + 2 - this.below(this.pick([6, 300])));
+      return {
+        namespace: shared ?? this.namespace(),
+        data: Buffer.alloc(this.maybe(3000, 0.02) ?? this.below(40), this.below(256)),
+        type: this.maybe(this.pick(['paid', 'größe']), 0.6),
+        contentType: this.maybe(this.pick(['application/json', 'text/plain'])),
+        metadata: this.maybe(new Map([['k', `ü${at}`]]), 0.1),
+        parentId: this.maybe({ counter: counter(parent), actor: actorId(this.pick([1, 1, 1, 2])) }, 0.6),
+      };
+    });
+  }
+}
+
+export async function scanAll(cluster: TestCluster, actor: number): Promise<Event[]> {
+  const { group, first } = cluster.stream(actor);
+  const records = (await cluster.recordsOf(actor, group.commitIndex)).filter(({ kind }) => kind === 'events');
+  const events = records.flatMap((record) => batchesOf(record).flatMap((batch) => eventsOf(batch)));
+  return events.filter(({ id }) => id.counter >= first.firstCounter);
+}
+
+/** Runs each kind of query on a node, and compares the answers with a scan. */
+export async function compareWithScan(cluster: TestCluster, actor: number, draws: Draws): Promise<void> {
+  const stream = cluster.stream(actor);
+  const all = await scanAll(cluster, actor);
+  assert.deepEqual(cluster.node(actor).fatal, []);
+  if (all.length === 0) return;
+  const queries = [compareRead, compareRead, compareRead, compareListing, compareGet, compareTrace, compareCondition];
+  await Promise.all(queries.map((compare) => compare(stream, all, draws)));
+}
+
+async function compareRead(stream: Stream, all: Event[], draws: Draws) {
+  const filter = {
+    globs: draws.globs(),
+    exclude: draws.maybe(draws.globs(), 0.1),
+    types: draws.maybe(['paid']),
+    ignoreCase: draws.maybe(true, 0.1),
+  };
+  const [backwards, latest] = [draws.random() < 0.4, draws.random() < 0.3];
+  const [after, at] = [draws.maybe(draws.pick(all).id), draws.maybe(draws.pick(all).id)];
+  const before = at === undefined || latest ? draws.maybe(draws.pick(all).id) : undefined;
+  const limit = draws.maybe(1 + draws.below(20)) ?? 0;
+  const last = backwards ? 0 : (draws.maybe(1 + draws.below(20)) ?? 0);
+  const { matches } = compileNamespaces(filter);
+  const candidates = all.filter(({ id, namespace }) => matches(namespace) && (!at || id.counter <= at.counter));
+  const newest = new Map(candidates.map((event) => [event.namespace, event]));
+  const expected = candidates
+    .filter((event) => (!latest || newest.get(event.namespace) === event) && (!filter.types || event.type === 'paid'))
+    .map(({ id }) => id.counter)
+    .filter((each) => (!after || each > after.counter) && (!before || each < before.counter))
+    .slice(-last);
+  const [startAfter = '', endAt = '', endBefore = ''] = [after, at, before].map((id) => id && formatEventId(id));
+  const request = {
+    filter,
+    backwards,
+    latest,
+    limit,
+    last,
+    startAfter,
+    endAt,
+    endBefore,
+    packed: draws.random() < 0.5,
+  };
+  const { counters } = await readWith(stream, request);
+  assert.deepEqual(
+    counters,
+    (backwards ? expected.reverse() : expected).slice(0, limit || undefined),
+    JSON.stringify(request),
+  );
+}
+
+async function compareListing(stream: Stream, all: Event[], draws: Draws) {
+  const namespaces = compileNamespaces({ globs: draws.globs() });
+  const after = draws.maybe(draws.namespace()) ?? '';
+  const rows = new Map();
+  for (const { namespace, id } of all.filter((event) => namespaces.matches(event.namespace))) {
+    const { count = 0, first = id } = rows.get(namespace) ?? {};
+    rows.set(namespace, { name: Buffer.from(namespace), count: count + 1, first, last: id });
+  }
+  const expected = [...rows.values()].filter(({ name }) => name.compare(Buffer.from(after)) > 0);
+  const listed = [];
+  for await (const row of stream.namespaces({ namespaces, after })) listed.push(row);
+  assert.deepEqual(
+    listed,
+    expected.sort((left, right) => left.name.compare(right.name)),
+  );
+}
+
+async function compareGet(stream: Stream, all: Event[], draws: Draws) {
+  for (let round = 0; round < 8; round++) {
+    const event = draws.pick(all);
+    const found = await stream.events.get(event.id.counter, UNDIVIDED);
+    assert.deepEqual(found && eventToJson(found), eventToJson(event));
+    assert.deepEqual((await stream.events.locate(event.id.counter))?.id, event.id);
+  }
+  for (const absent of [stream.first.firstCounter - 1, stream.first.firstCounter + all.length])
+    assert.equal(await stream.events.get(counter(absent), UNDIVIDED), undefined);
+}
+
+async function compareTrace(stream: Stream, all: Event[], draws: Draws) {
+  const root = (await stream.events.locate(draws.pick(all).id.counter)) ?? assert.fail('the event exists');
+  const maxDepth = draws.pick([1, 3, Number.POSITIVE_INFINITY]);
+  const depths = new Map([[formatEventId(root.id), 0]]);
+  for (const { id, parentId } of all.filter((event) => event.id.counter > root.id.counter)) {
+    const depth = parentId && depths.get(formatEventId(parentId));
+    if (depth !== undefined && depth < maxDepth) depths.set(formatEventId(id), depth + 1);
+  }
+  const found = [];
+  for await (const page of stream.descendants({ ...root, maxDepth }, stream.group.commitIndex))
+    found.push(...page.map(({ id, depth }) => [formatEventId(id), depth]));
+  assert.deepEqual(found, [...depths].slice(1));
+}
+
+async function compareCondition(stream: Stream, all: Event[], draws: Draws) {
+  if (stream.group.role !== 'leader') return;
+  for (let round = 0; round < 4; round++) {
+    const terms = { globs: draws.globs(), types: draws.maybe(['paid']), after: draws.maybe(draws.pick(all).id, 0.6) };
+    const { matches } = compileNamespaces(terms);
+    const expected = all.findLast(
+      ({ id, namespace, type }) =>
+        id.counter > (terms.after?.counter ?? 0) && matches(namespace) && (!terms.types || type === 'paid'),
+    );
+    const { brokenBy } = await stream['conditions'].look(compileConditions([terms]));
+    assert.deepEqual(
+      brokenBy && { counter: brokenBy.counter, actor: brokenBy.actor },
+      expected?.id,
+      JSON.stringify(terms),
+    );
+  }
+}
