@@ -41,7 +41,7 @@ async function holding(t: TestContext, ...namespaces: string[]) {
     await cluster.advanceUntil('the log is cut', 20_000, () => stream.group.begin.nextCounter === first);
     await changed;
   };
-  /** One call of a method of the group, or one query of the index, stalls before or after its work, until the result is called. */
+  /** Stalls one call to the Raft group or the index, before or after its work, until the result is called. */
   const stall = (when: 'before' | 'after', step: 'indexOfCounter' | 'read' | 'query', onCall = 0) => {
     const gate = new EventEmitter();
     const target = (step === 'query' ? stream.index : stream.group) as unknown as Record<

@@ -12,7 +12,7 @@ interface CopyFile {
   readonly after: number;
 }
 
-/** A file grows to this share of all files, so that there are few of them and retention still frees most of the space. */
+/** A file grows to this share of all files, so that there are few of them and retention still frees space. */
 const FILE_SHARE = 1 / 8;
 const WRITE_BYTES = 256 * 1024;
 

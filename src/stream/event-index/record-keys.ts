@@ -5,7 +5,7 @@ import { copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.j
 import { counterKey, KEY_KINDS, keyOf } from './keys.js';
 import type { Posting } from './posting.js';
 
-/** A namespace is read from the log if it has at least this share and this many bytes of a record; else it is copied. */
+/** A namespace is copied unless it has at least this share and this many bytes of a record. */
 const LOG_SHARE = 1 / 16;
 const LOG_BYTES = 2048;
 /** A batch stores a repeated type once, and a copy stores it per event. This limits the growth per event. */

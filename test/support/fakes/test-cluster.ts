@@ -14,10 +14,10 @@ import { CLUSTER_GROUP, type Cluster, MACHINES, type Speaker } from '../../../sr
 import { CLUSTER_KIND } from '../../../src/machine/cluster/index.js';
 import { STREAM_KIND } from '../../../src/machine/stream/index.js';
 import type { Settings } from '../../../src/raft/index.js';
-import { CLOCK_CHECKS, type GroupHost, type Timer } from '../../../src/raft-group/index.js';
+import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.js';
 import { Links } from '../../../src/sim/runtime/links.js';
 import { Host, type Letter, Process, Turns } from '../../../src/sim/runtime/process.js';
-import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
+import { EventQueue } from '../../../src/sim/runtime/time.js';
 import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
 import {
   batchesOf,
@@ -30,6 +30,7 @@ import {
 import { memberOf, Observed } from './group-parts.js';
 import { MemoryStreamStorage } from './memory-index-files.js';
 import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';
+import { TestClock } from './test-clock.js';
 
 export const CLUSTER_ID = 'c'.repeat(32);
 export const GROUP: GroupId = groupId(1);
@@ -351,44 +352,6 @@ export class TestNode extends Host {
 
   get running(): Process {
     return present(this.process, `node ${this.actor} does not run`);
-  }
-}
-
-/** A clock at which its node does not look while others' time passes. */
-class TestClock extends HostClock {
-  /** What an operator does to the time of day. */
-  utcOffsetMs = 0;
-  /** Timers that have neither fired nor been cancelled. */
-  timers = 0;
-  private isIgnored = false;
-  private late: (() => void)[] = [];
-
-  override utcMs(): number {
-    return super.utcMs() + this.utcOffsetMs;
-  }
-
-  override after(delayMs: number, run: () => void): Timer {
-    this.timers++;
-    let isOver = false;
-    const end = (): void => {
-      if (!isOver) this.timers--;
-      isOver = true;
-    };
-    const fire = (): void => {
-      if (isOver) return;
-      end();
-      run();
-    };
-    super.after(delayMs, () => {
-      if (this.isIgnored) this.late.push(fire);
-      else fire();
-    });
-    return { cancel: end };
-  }
-
-  ignore(isIgnored: boolean): void {
-    this.isIgnored = isIgnored;
-    if (!isIgnored) for (const fire of this.late.splice(0)) this.soon(fire);
   }
 }
 
