@@ -75,70 +75,53 @@ export function createMetrics() {
 
 function raftMetrics({ counter, gauge, gaugeBy, gaugeByStream, gaugeByStreamAndPeer }: Instruments) {
   return {
-    streams: gaugeBy(
-      'flotilla_streams',
-      'Streams that this node has a replica of, by the role that it has in them.',
-      'role',
-      RAFT_ROLES,
-    ),
+    streams: gaugeBy('flotilla_streams', 'Stream replicas on this node, by Raft role.', 'role', RAFT_ROLES),
     membersAway: gauge(
       'flotilla_members_away',
-      'Members that have been gone for so long that others got their replicas of streams.',
+      'Cluster members that have been unreachable for longer than --replace-after.',
     ),
-    leaderlessStreams: gauge(
-      'flotilla_streams_without_leader',
-      'Streams that this node has a replica of and knows no leader of.',
-    ),
+    leaderlessStreams: gauge('flotilla_streams_without_leader', 'Stream replicas on this node with no known leader.'),
     raftTerm: gaugeByStream('flotilla_raft_term', "Raft's current term."),
     leaderKnown: gaugeByStream('flotilla_raft_leader_known', '1 while this node leads or knows the leader, else 0.'),
     isLeader: gaugeByStream('flotilla_raft_is_leader', '1 while this node leads, else 0.'),
     raftGroups: gauge('flotilla_raft_groups', 'Raft groups that this node has a replica of.'),
     quiescedGroups: gauge(
       'flotilla_raft_quiesced_groups',
-      'Raft groups of this node that have quiesced: nothing happens in them, and no heartbeats are sent.',
+      'Idle Raft groups on this node that have stopped their heartbeats.',
     ),
-    electionsStarted: counter('flotilla_raft_elections_started_total', 'Elections that this node stood for.'),
+    electionsStarted: counter('flotilla_raft_elections_started_total', 'Elections that this node started.'),
     electionsWon: counter('flotilla_raft_elections_won_total', 'Elections that this node won.'),
-    leadershipChanges: counter(
-      'flotilla_raft_leadership_changes_total',
-      'Times that this node saw another leader take over.',
-    ),
-    commitIndex: gaugeByStream(
-      'flotilla_raft_commit_index',
-      'Log index up to which this node knows that everything is on a majority.',
-    ),
-    appliedIndex: gaugeByStream(
-      'flotilla_raft_applied_index',
-      'Log index up to which consumers of this node are served.',
-    ),
+    leadershipChanges: counter('flotilla_raft_leadership_changes_total', 'Leader changes observed by this node.'),
+    commitIndex: gaugeByStream('flotilla_raft_commit_index', 'Last log index that this node knows is committed.'),
+    appliedIndex: gaugeByStream('flotilla_raft_applied_index', 'Last log index applied and readable on this node.'),
     lastIndex: gaugeByStream('flotilla_raft_last_index', "Last index of this node's log."),
     matchIndex: gaugeByStreamAndPeer(
       'flotilla_raft_match_index',
-      'Leader only: log index up to which the peer is known to hold the log.',
+      'Leader only: last log index known to be replicated to the peer.',
     ),
     replicationLag: gaugeByStreamAndPeer(
       'flotilla_raft_replication_lag_entries',
-      'Leader only: log entries that the peer is behind the leader.',
+      'Leader only: number of log entries by which the peer lags.',
     ),
   };
 }
 
 function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
   return {
-    eventsIn: counter('flotilla_events_in_total', 'Events that this node took from producers and acknowledged.'),
+    eventsIn: counter('flotilla_events_in_total', 'Events received from producers and acknowledged by this node.'),
     bytesIn: counter(
       'flotilla_events_in_bytes_total',
-      'Size of the batches that this node took from producers and acknowledged, as stored.',
+      'Encoded size of the batches received from producers and acknowledged by this node.',
     ),
-    batchesIn: counter('flotilla_batches_in_total', 'Batches that this node took from producers and acknowledged.'),
+    batchesIn: counter('flotilla_batches_in_total', 'Batches received from producers and acknowledged by this node.'),
     eventsOut: counter('flotilla_events_out_total', 'Events that this node sent to consumers.'),
     bytesOut: counter('flotilla_events_out_bytes_total', 'Size of the events that this node sent to consumers.'),
     appendSeconds: histogram(
       'flotilla_append_duration_seconds',
-      'Leader only: from the proposal of a batch to its commit.',
+      'Leader only: time from proposing a batch to committing it.',
       APPEND_SECONDS,
     ),
-    forwarded: counter('flotilla_forwarded_batches_total', 'Batches that this node handed on to the leader.'),
+    forwarded: counter('flotilla_forwarded_batches_total', 'Batches that this node forwarded to the leader.'),
     refusals: counterBy(
       'flotilla_refusals_total',
       'Batches that this node did not acknowledge, by error code.',
@@ -147,21 +130,15 @@ function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
     ),
     rateLimited: counterBy(
       'flotilla_rate_limited_total',
-      'Calls, and batches of a producer, that this node refused because of a rate limit, by what they wanted to do.',
+      'Requests and producer batches rejected by a rate limit, by action.',
       'action',
       ACTIONS,
     ),
-    deadLetters: counter(
-      'flotilla_dead_letters_total',
-      'Events that this node acknowledged, and that are kept as dead letters because they break a schema.',
-    ),
-    knownAgain: counter(
-      'flotilla_duplicate_batches_total',
-      'Batches that a producer sent again, and that were answered with the ids they had.',
-    ),
+    deadLetters: counter('flotilla_dead_letters_total', 'Invalid events that this node acknowledged as dead letters.'),
+    knownAgain: counter('flotilla_duplicate_batches_total', 'Retried batches that were deduplicated.'),
     outcomesUnknown: counter(
       'flotilla_outcomes_unknown_total',
-      'Batches that were proposed here and whose fate was not learned.',
+      'Batches proposed through this node whose outcome is unknown.',
     ),
     produceStreams: gauge('flotilla_produce_streams', 'Open produce streams.'),
     readStreams: gauge('flotilla_read_streams', 'Open read streams.'),
@@ -189,59 +166,47 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
   return {
     persistSeconds: histogram(
       'flotilla_persist_duration_seconds',
-      'Writing one group of records, fsync included.',
+      'Time to write a set of records, including fsync.',
       PERSIST_SECONDS,
     ),
     persistRecords: histogram('flotilla_persist_records', 'Log records that one fsync made durable.', PERSIST_RECORDS),
-    cacheBytes: gauge('flotilla_cache_bytes', "Size of the log's hot tail that is kept in memory."),
-    diskFreeBytes: gauge(
-      'flotilla_disk_free_bytes',
-      'What the disk of the data directory has left, less what is on its way there.',
-    ),
-    diskMinFreeBytes: gauge('flotilla_disk_min_free_bytes', 'Below this no new events are taken.'),
+    cacheBytes: gauge('flotilla_cache_bytes', 'Size of the recent log records cached in memory.'),
+    diskFreeBytes: gauge('flotilla_disk_free_bytes', 'Free space for the data directory, minus pending writes.'),
+    diskMinFreeBytes: gauge('flotilla_disk_min_free_bytes', 'Free space below which new events are rejected.'),
     diskBallastBytes: gauge(
       'flotilla_disk_ballast_bytes',
       'Size of the ballast file, which lets the node start on a full disk.',
     ),
     diskPressure: state(
       'flotilla_disk_pressure',
-      '1 for how much the disk takes, 0 for the others.',
+      '1 for the current disk pressure state, 0 for the others.',
       'state',
       DISK_PRESSURES,
     ),
-    logBytes: gauge('flotilla_log_bytes', 'Size of the log records that this node stores, of all streams.'),
-    streamBytes: gaugeByStream('flotilla_stream_log_bytes', 'Size of the log records that this node stores of it.'),
-    logBeginIndex: gaugeByStream(
-      'flotilla_log_begin_index',
-      "Log index after which this node's log begins: what stood before it was given up.",
-    ),
+    logBytes: gauge('flotilla_log_bytes', 'Size of the log records on this node, across all streams.'),
+    streamBytes: gaugeByStream('flotilla_stream_log_bytes', "Size of the stream's log records on this node."),
+    logBeginIndex: gaugeByStream('flotilla_log_begin_index', 'Log index up to which this node has truncated its log.'),
     firstCounter: gaugeByStream(
       'flotilla_stream_first_event',
-      'Counter of the first event that is delivered, or will be.',
+      'Counter of the first retained event, or of the next event if the stream is empty.',
     ),
-    eventsRemoved: counter(
-      'flotilla_events_removed_total',
-      'Events that are not delivered any more, as seen by this node while it ran.',
-    ),
+    eventsRemoved: counter('flotilla_events_removed_total', 'Events deleted by retention since this node started.'),
     scrubbedBytes: counter(
       'flotilla_scrubbed_bytes_total',
       'Size of the records in sealed segments that were verified in the background.',
     ),
     damageFound: counter(
       'flotilla_damage_found_total',
-      'Times that damage was found in a sealed segment; none of it is served.',
+      'Number of times that corruption was detected in a sealed segment.',
     ),
-    segmentsRepaired: counter(
-      'flotilla_segments_repaired_total',
-      'Sealed segments that were rebuilt from what was sound in them and from other members.',
-    ),
+    segmentsRepaired: counter('flotilla_segments_repaired_total', 'Sealed segments repaired with records from peers.'),
     recordsFetched: counter(
       'flotilla_repair_records_fetched_total',
       'Log records that were fetched from other members to repair segments.',
     ),
     newBeginnings: counter(
       'flotilla_new_beginnings_total',
-      'Times that this node set its data aside, because it can not be relied on, and asked to be taken in anew.',
+      'Number of times that this node quarantined its data to resync from its peers.',
     ),
   };
 }
@@ -250,23 +215,23 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
   return {
     lag: gaugeByGroup(
       'flotilla_consumer_group_lag_events',
-      "Leader only: events behind the consumer group's position, and parked ones that come again.",
+      "Leader only: events after the consumer group's position, plus pending replays.",
     ),
     inFlight: gaugeByGroup(
       'flotilla_consumer_group_in_flight_events',
-      'Leader only: events that members of the consumer group hold.',
+      'Leader only: events delivered to consumers but not yet settled.',
     ),
     parked: gaugeByGroup(
       'flotilla_consumer_group_parked_events',
-      'Leader only: events that the consumer group has parked and nobody has replayed or dropped.',
+      'Leader only: parked events that have not been replayed or dropped.',
     ),
     redelivered: counterByGroup(
       'flotilla_consumer_group_redelivered_total',
-      'Leader only: attempts at an event of the consumer group that have failed, behind which it came again.',
+      'Leader only: failed delivery attempts that led to a redelivery.',
     ),
     skipped: counterByGroup(
       'flotilla_consumer_group_skipped_total',
-      'Leader only: events that retention took before the consumer group was done with them.',
+      'Leader only: events deleted by retention before the consumer group settled them.',
     ),
   };
 }
@@ -275,7 +240,7 @@ function peerMetrics({ counter, counterBy, gaugeByPeer, stateByPeer }: Instrumen
   return {
     clockSkew: gaugeByPeer(
       'flotilla_clock_skew_seconds',
-      "How far the peer's clock is ahead of this node's; less than 0: behind.",
+      "Offset of the peer's clock from this node's; positive if the peer is ahead.",
     ),
     peerLinks: stateByPeer(
       'flotilla_peer_link_state',
@@ -284,17 +249,17 @@ function peerMetrics({ counter, counterBy, gaugeByPeer, stateByPeer }: Instrumen
     ),
     messagesSent: counterBy(
       'flotilla_peer_messages_sent_total',
-      'Raft messages handed to a link.',
+      'Raft messages queued for sending.',
       'type',
       MESSAGE_TYPES,
     ),
     messagesOfUnknownGroups: counter(
       'flotilla_peer_messages_of_unknown_groups_total',
-      'Raft messages that came in for a group that this node does not have, and were dropped.',
+      'Messages dropped because this node has no replica of their Raft group.',
     ),
     messagesReceived: counterBy(
       'flotilla_peer_messages_received_total',
-      'Raft messages that came in.',
+      'Raft messages received.',
       'type',
       MESSAGE_TYPES,
     ),
@@ -305,21 +270,19 @@ function processMetrics({ counter, gauge }: Instruments) {
   return {
     eventLoopDelayP50: gauge(
       'flotilla_event_loop_delay_p50_seconds',
-      'Median delay of the event loop over the last ten seconds or more.',
+      'Median event loop delay over at least the last 10 s.',
     ),
     eventLoopDelayP99: gauge(
       'flotilla_event_loop_delay_p99_seconds',
-      '99th percentile of the delay of the event loop over the last ten seconds or more.',
+      '99th percentile of event loop delay over at least the last 10 s.',
     ),
     eventLoopDelayMax: gauge(
       'flotilla_event_loop_delay_max_seconds',
-      'Longest delay of the event loop over the last ten seconds or more. It is sampled every 100 ms, on an idle ' +
-        'node every 500 ms.',
+      'Maximum event loop delay over at least the last 10 s. Sampled every 100 ms, or 500 ms when idle.',
     ),
     eventLoopStallMax: gauge(
       'flotilla_event_loop_stall_max_seconds',
-      'Longest time since the start for which the event loop stood still while the process was at work: what ' +
-        'waits for the processor does not count. It is sampled as the delay is.',
+      'Longest sampled event loop stall since startup, excluding time spent waiting for a CPU.',
     ),
     logLinesDropped: counter('flotilla_log_lines_dropped_total', 'Log lines lost because they could not be written.'),
   };
