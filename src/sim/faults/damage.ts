@@ -21,7 +21,7 @@ export function damage(disk: SimulatedDisk, random: Random): string | undefined 
 
 /**
  * A node can't notice the loss of records where a power cut also takes back the marker that tells of them. That is a
- * stated limit (docs/internals/storage.md), so no run has both.
+ * stated limit (docs/internals/write-ordering.md), so no run has both.
  */
 function writeBackMarkers(found: readonly Found[]): void {
   for (const [path, inode] of found) if (inode instanceof SimulatedFile && path.endsWith('/marker')) inode.sync();
