@@ -2,6 +2,7 @@ import type { ClientDuplexStream, ClientReadableStream, Metadata, ServiceError }
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { CLUSTER_HEADER, type ClusterPin } from './cluster-pin.js';
 import { type OnMessage, Outgoing, receiveAll } from './flow-control.js';
+import { gateReads } from './grpc-internals/index.js';
 import { errorFromStatus, textOf } from './status.js';
 
 /**
@@ -45,13 +46,12 @@ export class ReadAhead {
     };
   }
 
-  /** Holds `surface` back, whose next message follows only when its `_read` has been called. */
+  /** Makes `surface` fetch messages only while the buffer has room. */
   hold(surface: ClientReadableStream<unknown>): void {
-    const ask = surface._read.bind(surface);
-    surface._read = (size) => {
-      this.askForNext = () => ask(size);
+    gateReads(surface, (fetchNext) => {
+      this.askForNext = fetchNext;
       this.askWhereShort();
-    };
+    });
   }
 
   /** The oldest of those that are here belongs to the application now. */

@@ -11,7 +11,7 @@ import { ClientDuplex, ClientReadable, cancelWith, offTheStack, ReadAhead } from
 import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelBounds, clientOptions } from './connections.js';
-import { Dialling } from './dialling.js';
+import { Dialling } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { errorFromStatus, metadataOf, textOf } from './status.js';
 

@@ -1,6 +1,5 @@
-import type { Http2Server } from 'node:http2';
-import type { ChannelOptions, Server } from '@grpc/grpc-js';
-import { assert, LIMITS } from '../base/index.js';
+import type { ChannelOptions } from '@grpc/grpc-js';
+import { LIMITS } from '../base/index.js';
 
 /** The largest message that anyone may send: whatever a node lets in must also fit into its append to another node. */
 export const MESSAGE_BYTES_MAX = LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes;
@@ -52,29 +51,4 @@ function bothSides({ keepaliveTimeMs, keepaliveTimeoutMs }: KeepaliveOptions): C
     'grpc.keepalive_timeout_ms': keepaliveTimeoutMs ?? LIMITS.keepaliveTimeoutMs,
     'grpc.enable_channelz': 0,
   };
-}
-
-/**
- * grpc-js lets a client choose its HTTP/2 windows, but a server keeps Node's 64 KiB: one round trip per 64 KiB of
- * appends. So this reaches into one of its private fields. Where a later grpc-js has no such settings, nothing breaks
- * but the speed, and a test says so.
- */
-export function raiseStreamWindows(server: Server): void {
-  const common: unknown = Reflect.get(server, 'commonServerOptions');
-  if (!(common instanceof Object)) return;
-  Reflect.set(common, 'settings', {
-    ...Reflect.get(common, 'settings'),
-    initialWindowSize: LIMITS.streamWindowBytes,
-    maxHeaderListSize: LIMITS.metadataBytes,
-  });
-}
-
-/** Also private to grpc-js; but without them nothing would bound what comes in, and no node may run so. */
-export function http2ServersOf(server: Server): Http2Server[] {
-  const http2Servers: unknown = Reflect.get(server, 'http2Servers');
-  assert(
-    http2Servers instanceof Map && http2Servers.size > 0,
-    'this version of grpc-js keeps its HTTP/2 servers elsewhere',
-  );
-  return [...http2Servers.keys()];
 }

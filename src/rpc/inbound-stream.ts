@@ -13,6 +13,7 @@ import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
 import type { UnsentResponses } from './flow-control.js';
+import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
 import { callerGone, refuseStream, resetStream, withCode } from './status.js';
 
@@ -76,7 +77,7 @@ export interface InboundStreamOptions extends InboundMethod {
  * An empty message takes the place of one that is refused, with the reason, behind those that came before it: their
  * outcomes are not lost.
  */
-export class InboundStream extends EventEmitter implements Evictable {
+export class InboundStream extends EventEmitter implements Evictable, GrpcServerStream {
   readonly sentAfterMs: number;
   readonly caller: Caller;
   /** What the connection has not yet taken for this caller. */

@@ -7,7 +7,6 @@ import {
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
 import {
-  assert,
   type Caller,
   CallLimit,
   ConnectionLimit,
@@ -22,6 +21,7 @@ import { CallPace } from './call-pace.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
+import { type StreamListener, takeStreamListener } from './grpc-internals/index.js';
 import { type InboundMethod, InboundStream } from './inbound-stream.js';
 import {
   type Credentials,
@@ -44,9 +44,6 @@ const STREAM_HEADER = 'flotilla-inbound-stream';
 
 /** A connection is pinged at most this often to bring its time up to date. */
 const PING_MS = 100;
-
-/** What grpc-js does with a stream. */
-type StreamListener = (stream: ServerHttp2Stream | InboundStream, headers: IncomingHttpHeaders) => void;
 
 interface Connection {
   readonly budgets: ConnectionBudgets;
@@ -124,13 +121,7 @@ export class Inbound {
    * Takes the place of the listener that grpc-js has put on its HTTP/2 server, and calls it with streams of our own.
    */
   standBefore(server: Http2Server): void {
-    const [listener, ...others] = server.listeners('stream');
-    assert(
-      typeof listener === 'function' && others.length === 0,
-      'grpc-js listens to the streams of its server, and no other code does',
-    );
-    const handle = listener as StreamListener;
-    server.removeAllListeners('stream');
+    const handle = takeStreamListener(server);
     server.on('stream', (stream, headers) => {
       // Until its turn nobody else listens.
       stream.on('error', () => undefined);

@@ -1,6 +1,7 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type ErrorCode, FlotillaError, isErrorCode } from '../base/index.js';
+import { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './grpc-internals/index.js';
 
 /** Trailers of a failed call: our stable code, and HOST:PORT of the leader where it is known. */
 const CODE_TRAILER = 'flotilla-code';
@@ -90,40 +91,15 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   [GrpcStatus.RESOURCE_EXHAUSTED]: 'MESSAGE_TOO_LARGE',
 };
 
-/** Where a caller takes a status for that code only in these words: it also stands for a stream that was reset. */
-const CERTAIN_WORDS: Readonly<Record<number, string>> = {
-  [GrpcStatus.CANCELLED]: 'on client',
-  [GrpcStatus.RESOURCE_EXHAUSTED]: 'larger than',
-};
-
 /** grpc-js percent-encodes messages with encodeURI, which throws on half a surrogate pair. */
 function transportable(message: string): string {
   const cut = message.length > MESSAGE_LENGTH_MAX ? `${message.slice(0, MESSAGE_LENGTH_MAX)}…` : message;
   return cut.replace(/\p{Surrogate}/gu, '\uFFFD');
 }
 
-/** How grpc-js says that a call had no connection to go by. */
-const NEVER_SENT = new RegExp(
-  '^(No connection established|Name resolution failed|Resolved|Channel has been shut down|' +
-    'Channel closed before call started)',
-);
-
-/**
- * Whether anything of a failed call can have left this process. grpc-js tells it only by its words; what it does not
- * say clearly counts as sent.
- */
-function mayHaveBeenSent({ code, details }: StatusObject): boolean {
-  if (code === GrpcStatus.UNAVAILABLE) return !NEVER_SENT.test(details);
-  if (code === GrpcStatus.DEADLINE_EXCEEDED)
-    return !/Waiting for LB pick|waiting for name resolution|waiting for metadata filters/.test(details);
-  return true;
-}
-
-function codeOfTransport({ code, details }: StatusObject): ErrorCode {
-  if (details.startsWith('Request message serialization failure')) return 'INTERNAL';
-  const words = CERTAIN_WORDS[code];
-  if (words !== undefined && !details.includes(words)) return 'OUTCOME_UNKNOWN';
-  return CODES[code] ?? 'OUTCOME_UNKNOWN';
+function codeOfTransport(failed: StatusObject): ErrorCode {
+  if (isEncodingFailure(failed)) return 'INTERNAL';
+  return isAmbiguous(failed) ? 'OUTCOME_UNKNOWN' : (CODES[failed.code] ?? 'OUTCOME_UNKNOWN');
 }
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
@@ -153,33 +129,6 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
   const words = plainWords(details);
   const why = hint === undefined ? words : `${hint}: ${words}`;
   return new FlotillaError(code, `${address}: ${why}`, { cause: failed });
-}
-
-/** What helps of the reason that there is no connection: the end of "… Last error: Error: connect ECONNREFUSED …". */
-function whyUnconnected(details: string): string {
-  const reason = plainWords(details)
-    .replace(/^.*Last error: (Error: )?/s, '')
-    .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
-  const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
-  return hint === undefined ? reason : `what answers ${hint}: ${reason}`;
-}
-
-const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
-  [/^Protocol error/, 'is no gRPC, and may be the HTTP port of a node'],
-  [/wrong version number/, 'speaks no TLS, as a cluster without a key'],
-  [/certificate/, 'has a certificate of another authority than the one given'],
-  // All that shows of a node that speaks TLS alone.
-  [/^Failed to connect$/, 'closes the connection, as a cluster with a key does'],
-];
-
-/**
- * grpc-js ends some of its sentences with a note on name resolution, which is empty for an address, and tells of a
- * deadline what it was busy with.
- */
-function plainWords(details: string): string {
-  return details
-    .replace(/\.? *Resolution note:.*$/s, '')
-    .replace(/^Deadline exceeded after ([\d.]+)s.*$/s, 'no answer within $1 s');
 }
 
 export function textOf(metadata: Metadata, key: string): string | undefined {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type TcpSocketConnectOpts } from 'node:net';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { Dialling } from '../../src/rpc/dialling.js';
+import { Dialling } from '../../src/rpc/grpc-internals/dialling.js';
 import { collect } from '../support/collect.js';
 import { freePort } from '../support/processes/free-ports.js';
 

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { type ChannelOptions, experimental, Metadata, status as Status } from '@grpc/grpc-js';
-import { LIMITS, messageOf } from '../base/index.js';
+import { LIMITS, messageOf } from '../../base/index.js';
 
 /** Scheme of the targets that get their addresses from a {@link Dialling}. */
 const SCHEME = 'flotilla';

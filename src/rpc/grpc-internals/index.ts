@@ -1,0 +1,14 @@
+/**
+ * Everything that depends on private or experimental parts of grpc-js. See docs/adr/0026-library-internals.md;
+ * test/rpc/grpc-internals.test.ts checks these assumptions against the installed version.
+ */
+export { Dialling } from './dialling.js';
+export { gateReads } from './read-gate.js';
+export {
+  type GrpcServerStream,
+  http2ServersOf,
+  raiseStreamWindows,
+  type StreamListener,
+  takeStreamListener,
+} from './server.js';
+export { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './status-texts.js';

@@ -1,0 +1,62 @@
+/** Interprets the error messages of grpc-js, which are not part of its API. */
+import { status as GrpcStatus, type StatusObject } from '@grpc/grpc-js';
+
+/** grpc-js also uses these codes for a reset stream. They have their usual meaning only with these words. */
+const CERTAIN_WORDS: Readonly<Record<number, string>> = {
+  [GrpcStatus.CANCELLED]: 'on client',
+  [GrpcStatus.RESOURCE_EXHAUSTED]: 'larger than',
+};
+
+/** Whether the status code may stand for a reset stream instead of its usual meaning. */
+export function isAmbiguous({ code, details }: StatusObject): boolean {
+  const words = CERTAIN_WORDS[code];
+  return words !== undefined && !details.includes(words);
+}
+
+export function isEncodingFailure({ details }: StatusObject): boolean {
+  return details.startsWith('Request message serialization failure');
+}
+
+/** How grpc-js says that a call had no connection to go by. */
+const NEVER_SENT = new RegExp(
+  '^(No connection established|Name resolution failed|Resolved|Channel has been shut down|' +
+    'Channel closed before call started)',
+);
+
+/**
+ * Whether anything of a failed call can have left this process. grpc-js tells it only by its words; what it does not
+ * say clearly counts as sent.
+ */
+export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
+  if (code === GrpcStatus.UNAVAILABLE) return !NEVER_SENT.test(details);
+  if (code === GrpcStatus.DEADLINE_EXCEEDED)
+    return !/Waiting for LB pick|waiting for name resolution|waiting for metadata filters/.test(details);
+  return true;
+}
+
+/** What helps of the reason that there is no connection: the end of "… Last error: Error: connect ECONNREFUSED …". */
+export function whyUnconnected(details: string): string {
+  const reason = plainWords(details)
+    .replace(/^.*Last error: (Error: )?/s, '')
+    .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
+  const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
+  return hint === undefined ? reason : `what answers ${hint}: ${reason}`;
+}
+
+const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
+  [/^Protocol error/, 'is no gRPC, and may be the HTTP port of a node'],
+  [/wrong version number/, 'speaks no TLS, as a cluster without a key'],
+  [/certificate/, 'has a certificate of another authority than the one given'],
+  // All that shows of a node that speaks TLS alone.
+  [/^Failed to connect$/, 'closes the connection, as a cluster with a key does'],
+];
+
+/**
+ * grpc-js ends some of its sentences with a note on name resolution, which is empty for an address, and tells of a
+ * deadline what it was busy with.
+ */
+export function plainWords(details: string): string {
+  return details
+    .replace(/\.? *Resolution note:.*$/s, '')
+    .replace(/^Deadline exceeded after ([\d.]+)s.*$/s, 'no answer within $1 s');
+}
