@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 import { type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
@@ -69,7 +70,9 @@ export class ConnectionPool {
     slot.multiplexer = multiplexer;
     this.multiplexers.add(multiplexer);
     keepLearning(this.context, connection, stream);
-    void multiplexer.run(connected(connection, stream, connectTimeoutMs)).then((failure) => {
+    // The timeout starts in the next turn, because the application may spend this one issuing thousands of calls.
+    const ready = nextTurn().then(() => connected(connection, stream, connectTimeoutMs));
+    void multiplexer.run(ready).then((failure) => {
       this.multiplexers.delete(multiplexer);
       if (isUnknownMethod(failure)) slot.plainUntilMs = performance.now() + LIMITS.multiplexProbeMs;
       else this.dropIfBroken(connection);

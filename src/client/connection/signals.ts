@@ -1,7 +1,4 @@
-import { setMaxListeners } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../base/index.js';
-import { cancelWith } from '../../rpc/index.js';
 import { checkOptions } from '../arguments.js';
 import type { MultiplexedCall } from './multiplexed-call.js';
 
@@ -32,10 +29,9 @@ export async function unlessStopped<Answer>(
   code: 'CANCELLED' | 'OUTCOME_UNKNOWN',
 ): Promise<Answer> {
   if (signal === undefined) return await answer;
-  setMaxListeners(0, signal);
   let release = (): void => undefined;
   const stopped = new Promise<never>((_, reject) => {
-    release = cancelWith(signal, () => reject(new FlotillaError(code, STOPPED)));
+    release = onAbort([signal], () => reject(new FlotillaError(code, STOPPED)));
   });
   try {
     return await Promise.race([answer, stopped]);
@@ -46,49 +42,62 @@ export async function unlessStopped<Answer>(
 
 const STOPPED = 'the call was stopped by its signal';
 
-/**
- * A signal that is aborted with the first of others, and the means to let go of these. `AbortSignal.any` leaves
- * something behind in a signal that outlives the read, and that of a client outlives many.
- */
-export function linkSignals(signals: readonly (AbortSignal | undefined)[]): {
-  signal: AbortSignal;
-  release: () => void;
-} {
-  const linked = new AbortController();
+type Signals = readonly (AbortSignal | undefined)[];
+
+/** Calls share one listener per signal, because adding a listener takes time in proportion to those already there. */
+const WATCHES = new WeakMap<AbortSignal, { readonly callbacks: Set<() => void>; readonly listener: () => void }>();
+
+function watch(signal: AbortSignal, callback: () => void): void {
+  if (WATCHES.get(signal)?.callbacks.add(callback) !== undefined) return;
+  const callbacks = new Set([callback]);
+  const listener = (): void => {
+    for (const each of callbacks) each();
+  };
+  WATCHES.set(signal, { callbacks, listener });
+  signal.addEventListener('abort', listener);
+}
+
+function unwatch(signal: AbortSignal, callback: () => void): void {
+  const watched = WATCHES.get(signal);
+  if (watched?.callbacks.delete(callback) !== true || watched.callbacks.size > 0) return;
+  WATCHES.delete(signal);
+  signal.removeEventListener('abort', watched.listener);
+}
+
+/** Runs `action` once if one of the signals is or becomes aborted, until the returned function is called. */
+function onAbort(signals: Signals, action: () => void): () => void {
   const release = (): void => {
-    for (const signal of signals) signal?.removeEventListener('abort', abort);
+    for (const signal of signals) if (signal !== undefined) unwatch(signal, aborted);
   };
-  // A read that is no longer pulled does not come to its end, so this lets go, too.
-  const abort = (): void => {
+  const aborted = (): void => {
     release();
-    linked.abort();
+    action();
   };
-  for (const signal of signals) {
-    if (signal === undefined) continue;
-    // Many reads may share one signal: that is no leak, of which Node would warn at eleven listeners.
-    setMaxListeners(0, signal);
-    signal.addEventListener('abort', abort, { once: true });
-  }
-  if (signals.some((signal) => signal?.aborted === true)) abort();
-  return { signal: linked.signal, release };
+  if (signals.some((signal) => signal?.aborted === true)) action();
+  else for (const signal of signals) if (signal !== undefined) watch(signal, aborted);
+  return release;
+}
+
+/** Like `AbortSignal.any`, but after `release` it leaves nothing behind in long-lived signals. */
+export function linkSignals(signals: Signals): { signal: AbortSignal; release: () => void } {
+  const linked = new AbortController();
+  return { signal: linked.signal, release: onAbort(signals, () => linked.abort()) };
 }
 
 /** Waits for `ms`, or until one of the signals is aborted. Never rejects. */
-export async function pause(ms: number, signals: readonly (AbortSignal | undefined)[]): Promise<void> {
-  const { signal, release } = linkSignals(signals);
-  await sleep(ms, undefined, { signal }).catch(() => undefined);
-  release();
+export function pause(ms: number, signals: Signals): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => {
+      release();
+      resolve();
+    }, ms);
+    const release = onAbort(signals, () => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
 }
 
-/** Cancels a call when one of the signals is aborted, which none may be yet. Cheaper than linking them. */
-export function cancelOnAbort(call: MultiplexedCall, signals: readonly (AbortSignal | undefined)[]): void {
-  const cancel = (): void => call.cancel(new FlotillaError('CANCELLED', STOPPED));
-  for (const signal of signals) {
-    if (signal === undefined) continue;
-    setMaxListeners(0, signal);
-    signal.addEventListener('abort', cancel);
-  }
-  call.onEnd = () => {
-    for (const signal of signals) signal?.removeEventListener('abort', cancel);
-  };
+export function cancelOnAbort(call: MultiplexedCall, signals: Signals): void {
+  call.onEnd = onAbort(signals, () => call.cancel(new FlotillaError('CANCELLED', STOPPED)));
 }

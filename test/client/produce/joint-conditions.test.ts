@@ -27,8 +27,13 @@ function hold(conditions: readonly ConditionTerms[], log: readonly string[]): bo
   );
 }
 
-const anyName = fc.nat(60).map((number) => `/n/${number}`);
-const anyGlob = fc.oneof({ arbitrary: anyName, weight: 20 }, fc.constantFrom('/n/1*', '/n/[2]', '/*/?7'));
+const anyPath = fc.nat(60).map((number) => `/n/${number}`);
+const anyName = fc.tuple(anyPath, fc.constantFrom('', '', '/', '/a', '/a/b', '/.a')).map((parts) => parts.join(''));
+const anyGlob = fc.oneof(
+  { arbitrary: anyName, weight: 12 },
+  { arbitrary: anyName.map((name) => `${name}/**`), weight: 12 },
+  fc.constantFrom('/n/1*', '/n/[2]', '/*/?7', '/n/**', '/**'),
+);
 const anyAfter = fc.option(fc.integer({ min: 1, max: 3 }), { nil: undefined, freq: 2 });
 const anyCondition = fc.record({
   globs: fc.array(anyGlob, { minLength: 1, maxLength: 3 }),
@@ -88,4 +93,12 @@ test('the parts of a batch that was refused are sent for the first time, and so 
     pending.drop(batch, parts.length > 1 ? parts : []);
   }
   assert.equal(producers.size, 1);
+});
+
+test('commands on different aggregates share a batch until an aggregate repeats', () => {
+  const commands = [1, 10, 2, 3, 1, 4].map((n) => callOf([`/n/${n}/paid`], [{ globs: [`/n/${n}`, `/n/${n}/**`] }]));
+  assert.deepEqual(
+    batchesOf(commands).map(({ waitingCalls }) => waitingCalls.length),
+    [4, 2],
+  );
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { shop } from '../../client/typed/shop.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
 
 test(
   'of many changes at once each rests on the state that the others have made',
@@ -48,5 +49,44 @@ test(
       }),
       refused,
     );
+  }),
+);
+
+test(
+  'concurrent commands share log entries, resolve contention, and survive retention',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client();
+    const counter = (name: string) => client.aggregate(name, 0, (count) => count + 1);
+    let decisions = 0;
+    const increment = (name: string) =>
+      counter(name).change((count) => {
+        decisions++;
+        return [{ namespace: `${name}/added`, data: String(count) }];
+      });
+
+    const receipts = await Promise.all(Array.from({ length: 64 }, (_, n) => increment(`/spread/${n}`)));
+    assert.equal(decisions, 64);
+    assert.ok(new Set(receipts.map((receipt) => receipt?.logIndex)).size < 64);
+    for (const [n, receipt] of receipts.entries())
+      assert.equal((await client.get(receipt?.id ?? '')).namespace, `/spread/${n}/added`);
+
+    decisions = 0;
+    await Promise.all(Array.from({ length: 40 }, () => increment('/hot')));
+    const seen: number[] = [];
+    for await (const event of client.read({ glob: '/hot/**' })) seen.push(Number(event.text()));
+    assert.deepEqual(seen, [...new Array(40).keys()]);
+    assert.ok(decisions < 4 * 40, `${decisions} decisions`);
+
+    const states: number[] = [];
+    await counter('/hot').change(async (count) => {
+      if (states.push(count) === 1) {
+        await client.append([{ namespace: '/other' }, { namespace: '/other' }]);
+        const { id } = await client.produce({ namespace: '/hot/added' });
+        await client.setStream({ maxEvents: 1 });
+        await until('retention has removed the loaded events', async () => (await client.stream()).firstId === id);
+      }
+      return [{ namespace: '/hot/added' }];
+    });
+    assert.deepEqual(states, [40, 1]);
   }),
 );

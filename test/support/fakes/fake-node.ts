@@ -50,6 +50,8 @@ export class FakeNode {
   /** Ends the connection of a read by killing it after so many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
+  /** What a read with local consistency sees, if the node is behind. */
+  staleLog: FakeLog | undefined;
   /** Set it to false before `start` for a node older than 0.2.0. */
   multiplexes = true;
   /** Connections that have made a call, closed ones included. */
@@ -221,14 +223,15 @@ export class FakeNode {
       request.endBefore === '' ? Number.POSITIVE_INFINITY : parseEventId(request.endBefore, 'end_before').counter;
     const atMost = request.endAt === '' ? Number.POSITIVE_INFINITY : parseEventId(request.endAt, 'end_at').counter;
     const { backwards } = request;
+    const log = request.consistency === proto.Consistency.LOCAL ? (this.staleLog ?? this.log) : this.log;
     // Of a backwards read: what there is when it begins.
-    const batches = backwards ? this.log.batches.toReversed() : this.log.batches;
+    const batches = backwards ? log.batches.toReversed() : log.batches;
     let left = request.limit === 0 ? Number.POSITIVE_INFINITY : request.limit;
     let messages = 0;
     await stream.send({
       content: {
         $case: 'started',
-        value: { incarnation: this.log.incarnation, endId: this.log.lastId, confirmed: this.confirmed },
+        value: { incarnation: this.log.incarnation, endId: log.lastId, confirmed: this.confirmed },
       },
     });
     let next = 0;

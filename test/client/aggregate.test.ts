@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ClientOptions } from '../../src/client/index.js';
+import { packBody, proto } from '../../src/wire/index.js';
+import { clientOf, cluster, code, only } from '../support/fakes/fake-cluster.js';
+import { FakeLog } from '../support/fakes/fake-log.js';
+
+const { LOCAL, UNSPECIFIED: DEFAULT, CONFIRMED } = proto.Consistency;
+const EVENT = { namespace: '/counter/added', data: Buffer.alloc(0) };
+
+/** A counter at 0 whose client has already contacted the node. */
+async function start(options?: ClientOptions) {
+  const { log, nodes } = await cluster(1);
+  const node = only(nodes);
+  const client = clientOf(nodes, options);
+  const counter = client.aggregate('/counter', 0, (count) => count + 1);
+  await counter.read();
+  const states: number[] = [];
+  const addElsewhere = (): unknown => log.append(packBody([EVENT]), 1);
+  return {
+    node,
+    client,
+    counter,
+    states,
+    addElsewhere,
+    reads: () => node.reads.slice(1).map(({ consistency }) => consistency),
+    increment: (count: number) => {
+      states.push(count);
+      return [EVENT];
+    },
+    loseFirst: (attempts: number) => {
+      node.onBatch = (_, position) => {
+        if (position >= attempts) return 'append';
+        addElsewhere();
+        return { failure: { code: 'CONDITION_FAILED' } };
+      };
+    },
+  };
+}
+
+test('a command without a conflict makes one local read', async () => {
+  const { counter, increment, reads, states } = await start();
+  await counter.change(increment);
+  await counter.change(increment);
+  assert.deepEqual(states, [0, 1]);
+  assert.deepEqual(reads(), [LOCAL, LOCAL]);
+});
+
+test("a command sees the client's acknowledged writes on a node that is behind", async () => {
+  const { node, client, counter, increment, states } = await start();
+  node.staleLog = new FakeLog();
+  await client.produce(EVENT);
+  await counter.change(increment);
+  assert.deepEqual(states, [1]);
+});
+
+const REFUSALS = {
+  'returns nothing': () => [],
+  throws: () => assert.fail('the counter is 0'),
+  'returns an invalid event': () => [{ ...EVENT, parentId: 'none' }],
+};
+
+for (const [outcome, refuse] of Object.entries(REFUSALS))
+  test(`a command decides again if it ${outcome} on a stale state`, async () => {
+    const { node, counter, addElsewhere, reads } = await start();
+    node.staleLog = new FakeLog();
+    addElsewhere();
+    const receipt = await counter.change((count) => (count === 0 ? refuse() : [EVENT]));
+    assert.equal(receipt?.eventId.counter, 2);
+    assert.deepEqual(reads(), [LOCAL, DEFAULT]);
+  });
+
+test('a refusal on a current state is confirmed without deciding again', async (context) => {
+  const { counter, reads } = await start();
+  const decide = context.mock.fn(() => []);
+  assert.equal(await counter.change(decide), undefined);
+  assert.equal(decide.mock.callCount(), 1);
+  assert.deepEqual(reads(), [LOCAL, DEFAULT]);
+});
+
+test('a conflict is followed by a confirmed read', async () => {
+  const { counter, increment, loseFirst, reads, states } = await start();
+  loseFirst(2);
+  await counter.change(increment);
+  assert.deepEqual(states, [0, 1, 2]);
+  assert.deepEqual(reads(), [LOCAL, CONFIRMED, CONFIRMED]);
+});
+
+test('endless contention backs off and ends at the timeout or the signal', async () => {
+  const { counter, increment, loseFirst, states } = await start({ timeoutMs: 1500 });
+  loseFirst(Number.POSITIVE_INFINITY);
+  await assert.rejects(counter.change(increment), { code: 'CONDITION_FAILED', message: /for 1500 ms/ });
+  assert.ok(states.length < 80, `${states.length} attempts`);
+  const stop = new AbortController();
+  const abortAt = states.length + 2;
+  const decide = (count: number) => {
+    if (count === abortAt) stop.abort();
+    return [EVENT];
+  };
+  await assert.rejects(counter.change(decide, { signal: stop.signal }), code('CANCELLED'));
+});
+
+test('a retried command can wait for another command on the same aggregate', async () => {
+  const { counter, increment, loseFirst, states } = await start();
+  loseFirst(1);
+  await counter.change(async (count) => {
+    if (count === 1) await counter.change(increment);
+    return [EVENT];
+  });
+  assert.deepEqual(states, [1]);
+});
