@@ -73,6 +73,8 @@ export const LONG = [
 /** Excluded from `npm run test:unit`: files that start processes or servers, sync disks often or search at random. */
 export const SLOW = [
   'test/cli/',
+  'test/client/aggregate.test.ts',
+  'test/client/connection/pool.test.ts',
   'test/client/other-cluster.test.ts',
   'test/client/outages.test.ts',
   'test/client/produce/named-producer.test.ts',

@@ -6,7 +6,7 @@ import { EXIT, type Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
 
 /** Where and in which order a group reads is the group's business: only where it begins can be said … */
-const OTHERS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last'];
+const OTHERS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
 /** … by one of these. */
 const STARTS = ['start-after', 'since', 'from-now'];
 

@@ -20,6 +20,7 @@ const HELP = `Examples:
   $ flotilla consume --since 2026-03-01 --until 2026-03-02T12:00Z
   $ flotilla consume --backwards -l 10
   $ flotilla consume --last 10 -t
+  $ flotilla consume --latest -n '/prices/*' -t
   $ flotilla consume -t -g billing -n '/orders/**'
 
 Without -t, reads the events that exist when the command starts. All range options
@@ -42,6 +43,7 @@ export function consumeCommand(): Command {
     .option('--until <time>', 'only events appended before this time')
     .option('--backwards', 'read the newest events first')
     .option('--last <number>', 'start with the last N matching events')
+    .option('--latest', 'read only the newest event of each namespace')
     .option('--from-now', 'skip existing events; requires -t')
     .option('-l, --limit <number>', 'maximum number of events (0 for no limit)')
     .option('-t, --tail', 'keep waiting for new events')
@@ -85,6 +87,7 @@ async function jobOf(settings: Settings): Promise<ConsumeJob> {
     backwards: settings.flag('backwards'),
     limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
     last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
+    latest: settings.flag('latest'),
     tail: settings.flag('tail'),
     fromNow: settings.flag('from-now'),
     nonDurable: settings.flag('non-durable'),
@@ -98,11 +101,11 @@ async function jobOf(settings: Settings): Promise<ConsumeJob> {
 /** A node refuses these too; here they are a wrong command line. */
 function refuseContradictions(settings: Settings, job: ConsumeJob): void {
   const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail } = job;
-  const { fromNow = false, nonDurable = false } = job;
+  const { fromNow = false, nonDurable = false, latest = false } = job;
   const given = (value: unknown): boolean => value !== undefined;
   const contradictions: readonly (readonly [holds: boolean, option: string, why: string])[] = [
     [given(startAfter) && given(startAt), 'start-at', 'give either --start-after or --start-at'],
-    [given(endBefore) && given(endAt), 'end-at', 'give either --end-before or --end-at'],
+    [given(endBefore) && given(endAt) && !latest, 'end-at', 'give either --end-before or --end-at'],
     [tail && given(endBefore), 'end-before', 'a tail has no end; leave out one of the two'],
     [tail && given(endAt), 'end-at', 'a tail has no end; leave out one of the two'],
     [tail && given(until), 'until', 'a tail has no end; leave out one of the two'],
@@ -110,6 +113,7 @@ function refuseContradictions(settings: Settings, job: ConsumeJob): void {
     [backwards && last > 0, 'last', '--backwards goes with --limit instead'],
     [fromNow && !tail, 'from-now', 'it goes with --tail'],
     [nonDurable && !tail, 'non-durable', 'it goes with --tail'],
+    [fromNow && latest, 'latest', 'cannot be combined with --from-now, which skips existing events'],
     [fromNow && last > 0, 'last', 'nothing comes before --from-now; leave out one of the two'],
   ];
   for (const [holds, option, why] of contradictions) if (holds) settings.refuse(option, why);

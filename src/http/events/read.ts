@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { type Event, formatEventId } from '../../event/index.js';
+import { type Event, type EventId, formatEventId } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 import type { Heard } from '../../stream/index.js';
 import {
@@ -13,6 +13,7 @@ import type { QueryOf } from '../openapi/schema.js';
 import { type Answer, JsonList, type Request, type Send } from '../routes/route.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
 import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
+import { caughtUpPosition } from './latest-position.js';
 
 export const EVENT_STREAM_TYPE = 'text/event-stream';
 
@@ -29,6 +30,7 @@ export const READ_QUERY = {
   startAfter: { type: 'string', description: 'start after this event' },
   incarnation: { type: 'string', description: 'fail if the stream has a different incarnation' },
   endBefore: { type: 'string', description: 'end before this event' },
+  endAt: { type: 'string', description: 'end with this event' },
   since: {
     type: 'string',
     description: 'earliest append time: ISO 8601, Unix milliseconds, or a duration before now such as 15m',
@@ -36,6 +38,7 @@ export const READ_QUERY = {
   until: { type: 'string', description: 'only events appended before this time' },
   backwards: { type: 'boolean', description: 'return the newest events first' },
   last: { ...COUNT, description: 'start with the last N matching events' },
+  latest: { type: 'boolean', description: 'only the newest event of each namespace' },
   fromNow: { type: 'boolean', description: 'SSE only: skip existing events' },
   limit: { ...COUNT, description: `maximum number of events (default page size: ${LIMITS.httpPageEvents})` },
 } as const;
@@ -96,6 +99,8 @@ export function readOf({ stream = '' }: Request['names'], query: ReadQuery): Rea
     incarnation: query.incarnation ?? '',
     startAfter,
     endBefore,
+    endAt: query.endAt ?? '',
+    latest: query.latest ?? false,
     sinceMs: timeOf(since, 'since'),
     untilMs: timeOf(until, 'until'),
     backwards,
@@ -126,10 +131,11 @@ async function sendPage(
   let count = 0;
   let lastId = '';
   let incarnation = '';
+  let endId: EventId | undefined;
   const sink: ReadSink = {
     whenOpen: send.whenOpen,
     send: (part) => {
-      if (part.kind === 'started') ({ incarnation } = part);
+      if (part.kind === 'started') ({ incarnation, endId } = part);
       if (part.kind !== 'events') return undefined;
       const page = part.events.slice(0, Math.max(0, terms.limit - count)).map(eventToJson);
       count += part.events.length;
@@ -142,6 +148,9 @@ async function sendPage(
   next.delete('last');
   next.delete('total');
   next.set(terms.backwards === true ? 'endBefore' : 'startAfter', lastId);
+  // All pages of a `latest` read show the state at the same point.
+  if (terms.latest === true && endId !== undefined) next.set('endAt', terms.endAt || formatEventId(endId));
+  else if (terms.backwards === true) next.delete('endAt');
   next.set('incarnation', incarnation);
   await list.end({
     incarnation,
@@ -181,17 +190,28 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   const lastId = request.headers['last-event-id'];
   const isResumed = typeof lastId === 'string' && lastId !== '';
   const begin = { ...readOf(request.names, query), tail: true, nonDurable: true };
-  const terms = isResumed
-    ? { ...begin, startAfter: lastId === NO_EVENT ? '' : lastId, last: 0, fromNow: false }
-    : begin;
+  const terms = isResumed ? resumed(begin, lastId) : begin;
+  let isInState = terms.latest === true;
+  let endId: EventId | undefined;
   const sinkOf = (send: Send): ReadSink => ({
     whenOpen: send.whenOpen,
     send: (part) => {
-      // An id without data is no event, and where to go on if the connection breaks before the first one.
-      if (part.kind === 'started')
-        return send(terms.fromNow ? `id: ${part.endId ? formatEventId(part.endId) : NO_EVENT}\n\n` : BEAT);
-      if (part.kind === 'non-durable') return send(textOfNonDurable(part));
-      return part.kind === 'events' ? send(messagesOf(part.events)) : undefined;
+      switch (part.kind) {
+        case 'started':
+          ({ endId } = part);
+          // An id without data is not an event. It sets the position at which a browser resumes.
+          return send(terms.fromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : BEAT);
+        case 'events':
+          return send(isInState ? part.events.map(messageOfState).join('') : messagesOf(part.events));
+        case 'caught-up':
+          if (!isInState) return undefined;
+          isInState = false;
+          return send(`id: ${caughtUpPosition(terms, endId) ?? NO_EVENT}\n\n`);
+        case 'non-durable':
+          return send(textOfNonDurable(part));
+        default:
+          return undefined;
+      }
     },
   });
   const body = (send: Send): Promise<void> => events.readInto(request.caller, terms, sinkOf(send), request.signal);
@@ -201,6 +221,24 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
 /** The position of a reader that began "from now" while the stream had no event. */
 const NO_EVENT = '0';
 
+/** Marks a position inside the current state of a `latest` read. After any other position, every event follows. */
+const IN_STATE = '-latest';
+
+function resumed(begin: ReadRequest, position: string): ReadRequest {
+  const latest = begin.latest === true && position.endsWith(IN_STATE);
+  const id = latest ? position.slice(0, -IN_STATE.length) : position;
+  return { ...begin, startAfter: id === NO_EVENT ? '' : id, last: 0, fromNow: false, latest };
+}
+
+function messageOfEvent(event: Event): string {
+  return `id: ${formatEventId(event.id)}\ndata: ${lineOf(event)}\n`;
+}
+
+/** The mark is a separate message without data, so that the event keeps its plain id. */
+function messageOfState(event: Event): string {
+  return `${messageOfEvent(event)}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
+}
+
 /** A comment. */
 const BEAT = ':\n\n';
 
@@ -208,8 +246,7 @@ const BEAT = ':\n\n';
 const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
 
 function messagesOf(events: readonly Event[]): Uint8Array {
-  const textOf = (event: Event): string => `id: ${formatEventId(event.id)}\ndata: ${lineOf(event)}\n`;
-  const messages = MESSAGES.get(events) ?? Buffer.from(events.map(textOf).join(''));
+  const messages = MESSAGES.get(events) ?? Buffer.from(events.map(messageOfEvent).join(''));
   MESSAGES.set(events, messages);
   return messages;
 }

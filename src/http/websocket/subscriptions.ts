@@ -3,6 +3,7 @@ import type { Event } from '../../event/index.js';
 import type { MemberAnswer, MemberRequest, ReadRequest, ReadSink, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
+import { caughtUpPosition } from '../events/latest-position.js';
 import { deliveryToJson } from '../routes/group-routes.js';
 import type { JsonSocket } from './json-socket.js';
 
@@ -48,10 +49,14 @@ export class TailSubscription implements Subscription {
   async run(signal: AbortSignal): Promise<void> {
     const { id, service, caller, socket } = this.options;
     signal.addEventListener('abort', () => this.renew(), { once: true });
+    let position: string | undefined;
     const sink: ReadSink = {
       send: (part) => {
-        if (part.kind === 'started') return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
-        if (part.kind === 'caught-up') return socket.send({ op: 'caught-up', id });
+        if (part.kind === 'started') {
+          if (this.request.latest === true) position = caughtUpPosition(this.request, part.endId);
+          return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
+        }
+        if (part.kind === 'caught-up') return socket.send({ op: 'caught-up', id, position });
         if (part.kind === 'non-durable')
           return socket.send({
             op: 'non-durable',

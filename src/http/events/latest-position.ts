@@ -1,0 +1,12 @@
+import { type EventId, formatEventId, parseEventId } from '../../event/index.js';
+import type { ReadRequest } from '../../service/index.js';
+
+/**
+ * The id after which a tail with `latest` resumes, without `latest`, once it has caught up. Resuming after the last
+ * event received could return older events that the read left out. Undefined means the start of the stream.
+ */
+export function caughtUpPosition({ startAfter = '' }: ReadRequest, endId: EventId | undefined): string | undefined {
+  const start = startAfter === '' ? undefined : parseEventId(startAfter, 'startAfter');
+  const position = (start?.counter ?? 0) > (endId?.counter ?? 0) ? start : endId;
+  return position && formatEventId(position);
+}

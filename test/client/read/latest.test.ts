@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { contextOf } from '../../../src/client/client-options.js';
+import { EventRead } from '../../../src/client/read/event-read.js';
+
+test('a tail with latest resumes with it until it has caught up, and then after the end of that attempt', () => {
+  const read = new EventRead(contextOf({}), { latest: true, tail: true });
+  const start = (endId: string): unknown =>
+    read.take({ content: { $case: 'started', value: { incarnation: 'i', endId, confirmed: true } } }, 'a:1');
+  const catchUp = (): unknown => read.take({ content: { $case: 'caughtUp', value: {} } }, 'a:1');
+  const next = (): unknown[] => [read.request().latest, read.request().startAfter];
+  start('5.1');
+  assert.deepEqual(next(), [true, '']);
+  start('8.1');
+  catchUp();
+  assert.deepEqual(next(), [false, '8.1']);
+  start('12.1');
+  assert.deepEqual(next(), [false, '8.1']);
+});
