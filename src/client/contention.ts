@@ -86,7 +86,7 @@ export class Contender {
   }
 
   private timedOut(): FlotillaError {
-    const message = `other writers kept changing ${this.globs[0]} for ${this.context.timeoutMs} ms; nothing was appended`;
+    const message = `${this.globs[0]} was contended for ${this.context.timeoutMs} ms; nothing was appended`;
     return new FlotillaError('CONDITION_FAILED', message, { cause: this.lastConflict });
   }
 }
