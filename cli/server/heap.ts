@@ -60,9 +60,10 @@ function youngBytes(): number {
 /**
  * Node.js 20 optimises a function after some ten thousand calls, and a node runs hundreds of small ones once for each
  * entry of the log: it was half as fast for its first minute of work. Later versions have a quicker tier in between,
- * and do not know this flag.
+ * and do not know this flag. Does nothing if the process was started with a budget.
  */
 export function optimiseEarly(): void {
+  if (process.execArgv.some((option) => option.startsWith('--interrupt-budget='))) return;
   if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
 }
 

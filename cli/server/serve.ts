@@ -78,10 +78,11 @@ async function serve(flags: Flags): Promise<number> {
   if ('config' in resolution) {
     keepYoungGenerationSmall();
     keepHeapBounded();
-    optimiseEarly();
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../../src/node/node-supervisor.js');
+      // After the import: optimising the module loader would waste CPU time.
+      optimiseEarly();
       return startNode(...parts);
     });
   }

@@ -21,8 +21,10 @@ test(
     const before = await cluster.equalDumps();
     const ends = await logEnds(cluster);
 
+    const callers = cluster.nodes.map((node) => new RawCaller(node));
+    for (const caller of callers) context.after(() => caller.close());
     for (const request of badRequests()) {
-      await context.test(request.name, () => refuses(cluster, request));
+      await context.test(request.name, () => refuses(callers, request));
     }
     await context.test('a bad batch on a produce stream fails by itself: those around it are appended', () =>
       batchesStandAlone(cluster),
@@ -52,7 +54,7 @@ test(
   }),
 );
 
-async function refuses(cluster: Cluster, request: BadRequest): Promise<void> {
+async function refuses(callers: readonly RawCaller[], request: BadRequest): Promise<void> {
   const {
     method = 'EventService/Append',
     bytes,
@@ -60,17 +62,12 @@ async function refuses(cluster: Cluster, request: BadRequest): Promise<void> {
     code = 'INVALID_ARGUMENT',
     says,
   } = request;
-  for (const node of cluster.nodes) {
-    const caller = new RawCaller(node);
-    try {
-      const outcome = await caller.call(method, bytes);
-      assert.equal(outcome.status, status, outcome.message);
-      assert.equal(outcome.code, code === '' ? undefined : code, outcome.message);
-      assert.match(outcome.message, says);
-      assertTidy(outcome);
-    } finally {
-      caller.close();
-    }
+  for (const caller of callers) {
+    const outcome = await caller.call(method, bytes);
+    assert.equal(outcome.status, status, outcome.message);
+    assert.equal(outcome.code, code === '' ? undefined : code, outcome.message);
+    assert.match(outcome.message, says);
+    assertTidy(outcome);
   }
 }
 

@@ -29,6 +29,8 @@ test(
       seen,
       Array.from({ length: 50 }, (_, n) => String(n)),
     );
+    // The consumer has its own connection, so a call on another one can overtake its departure.
+    await until('the consumer has left', async () => (await group.info()).members.length === 0);
     const { inFlight, members, lag } = await group.info();
     assert.deepEqual(
       { acknowledged: await acknowledged(group), inFlight, members, lag },

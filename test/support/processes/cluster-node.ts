@@ -8,6 +8,7 @@ import { RpcClient } from '../../../src/rpc/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../fakes/read-request.js';
 import type { Dialling } from '../faults/network.js';
+import { IS_SOAK } from '../scale.js';
 import { COMMAND, type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
@@ -15,6 +16,15 @@ const CALL_TIMEOUT_MS = 30_000;
 const ANSWER_TIMEOUT_MS = 5_000;
 const SHOWN_LOG_LINES = 25;
 const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url));
+
+/**
+ * A server has V8 optimise code early, which takes 40 % of the CPU time of a node that lives for a few seconds. Soak
+ * runs and the fault scripts keep the production setting.
+ */
+const OPTIMISE_LATE =
+  process.versions.node.startsWith('20.') && 'NODE_TEST_CONTEXT' in process.env && !IS_SOAK
+    ? ['--interrupt-budget=1000000']
+    : [];
 
 /** A turn of a node's event loop that took long: processor time of its main thread. */
 interface LongTurn {
@@ -116,7 +126,7 @@ export class ClusterNode {
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
     const child = spawn(
       process.execPath,
-      ['--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
+      [...OPTIMISE_LATE, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
       {
         env: plainEnvironment({ ...NO_EXTRA_CERTIFICATES, ...environment, ...this.environment }),
         stdio: ['ignore', log, log, 'ipc'],
