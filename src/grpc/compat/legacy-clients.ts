@@ -3,7 +3,9 @@ import type { CallContext, Handlers, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { type LegacyRelease, legacyReleaseOf, sendsOptionalZeros } from './client-release.js';
 import { trackingPresence, wasSent } from './field-presence.js';
+import { withLegacyCheckpoint } from './legacy-checkpoint.js';
 
+type Backups = typeof proto.BackupServiceDefinition;
 type Events = typeof proto.EventServiceDefinition;
 type Streams = typeof proto.StreamServiceDefinition;
 type Adapted<Service extends RpcService> = [Service, Handlers<Service>];
@@ -50,6 +52,13 @@ export class LegacyClients {
     };
     const service = trackingPresence(proto.StreamServiceDefinition, 'setStream', SETTINGS);
     return [service, { ...handlers, getStream, setStream }];
+  }
+
+  /** A client of a8c31cb only accepts a checkpoint with its own format number. */
+  backups(handlers: Handlers<Backups>): Adapted<Backups> {
+    const readLog: Handlers<Backups>['readLog'] = (request, stream, call) =>
+      handlers.readLog(request, this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : stream, call);
+    return [proto.BackupServiceDefinition, { ...handlers, readLog }];
   }
 
   private isExplicit(request: object, field: number, call: CallContext): boolean {

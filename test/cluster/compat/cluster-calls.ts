@@ -3,7 +3,6 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 import { useStream } from './stream-calls.js';
-import { toArray } from './to-array.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -53,11 +52,13 @@ async function createStreamOn(client: FlotillaClient, { actor }: ClusterNode): P
 }
 
 async function useNonDurableEvents(client: FlotillaClient): Promise<void> {
-  const [[event]] = await Promise.all([
-    toArray(client.tail({ glob: '/live', fromNow: true, nonDurable: true, limit: 1 })),
+  const tail = client.tail({ glob: '/live', fromNow: true, nonDurable: true });
+  const [{ value: event }] = await Promise.all([
+    tail.next(),
     until('the tail listens', async () => (await client.publish([{ namespace: '/live', data: 'now' }])) === 1),
   ]);
   assert.equal(Buffer.from(event?.data ?? []).toString(), 'now');
+  await tail.return();
 }
 
 async function useAccounts({ access }: FlotillaClient): Promise<void> {

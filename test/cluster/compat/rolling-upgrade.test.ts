@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
@@ -56,8 +55,7 @@ test(
 
     await using oldClient = new ReleasedClient({ hosts });
     const loads = Object.entries({ old: oldClient, new: cluster.client({ hosts }) }).map(
-      ([name, client]) =>
-        new RecordedProducers((event) => sleep(20).then(() => client.produce(event)), { workers: 4, name }),
+      ([name, client]) => new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
     );
     const progress = () => Promise.all(loads.map((load) => load.progress(20)));
     const activeVersions = () =>
