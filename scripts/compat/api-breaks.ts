@@ -41,7 +41,9 @@ class Comparison {
       return candidates.sort((a, b) => a.length - b.length)[0] ?? [`${path}: no longer ${labelOf(old)}`];
     });
     if (direction !== 'out' || olds.includes('void') || olds.includes('unknown')) return lost;
-    const added = news.filter((each) => isPrimitive(each) && !olds.includes(each));
+    const added = news.filter(
+      (each) => isPrimitive(each) && !olds.includes(each) && !olds.map(primitiveOf).includes(labelOf(each)),
+    );
     return [...lost, ...added.map((each) => `${path}: may now be ${labelOf(each)}`)];
   }
 
@@ -72,7 +74,9 @@ class Comparison {
       const old = key === name || direction === 'either' ? shape : [shape, 'undefined'];
       return this.shapes(`${path}.${name}`, old, now, directionOf(key));
     });
-    const required = Object.keys(after).filter((key) => directionOf(key) === 'in' && /\w$/.test(key) && !(key in before));
+    const required = Object.keys(after).filter(
+      (key) => directionOf(key) === 'in' && /\w$/.test(key) && !(key in before),
+    );
     return [...changed, ...required.map((key) => `${path}.${key}: now required`)];
   }
 }
@@ -99,7 +103,9 @@ function isPrimitive(shape: Shape): boolean {
 }
 
 function primitiveOf(literal: Shape): string | undefined {
-  return typeof literal === 'string' && /^(".*"|-?\d+|true|false)$/.test(literal) ? typeof JSON.parse(literal) : undefined;
+  return typeof literal === 'string' && /^(".*"|-?\d+|true|false)$/.test(literal)
+    ? typeof JSON.parse(literal)
+    : undefined;
 }
 
 function labelOf(shape: Shape): string {

@@ -107,6 +107,7 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
 
 /** Without the keys: what is shown must not let anybody pass for this node. */
 export type ShownIdentity = Omit<NodeIdentity, 'secret' | 'predecessor'> & {
+  readonly format: number;
   readonly predecessor?: Omit<Predecessor, 'secret'>;
   /** @deprecated Use `predecessor`. */
   readonly successorOf?: Omit<Predecessor, 'secret'>;
@@ -116,7 +117,7 @@ async function identityOf(path: string): Promise<ShownIdentity | string> {
   try {
     const identity = await readIdentity(path);
     if (identity === undefined) return 'missing';
-    const { secret: _, predecessor, ...shown } = identity;
+    const { secret: _, predecessor, ...shown } = { format: 1, ...identity };
     if (predecessor === undefined) return shown;
     const { secret: __, ...former } = predecessor;
     return { ...shown, predecessor: former, successorOf: former };

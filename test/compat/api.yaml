@@ -86,6 +86,9 @@ exports:
     exposition: { (): { returns: { Promise<0>: { body: string, contentType: string } } } }
     firstCounter: Gauge
     forwarded: Counter
+    indexLagEvents: Gauge
+    indexMemoryBytes: Gauge
+    indexRebuilds: Counter
     isLeader: Gauge
     knownAgain: Counter
     lastIndex: Gauge
@@ -278,7 +281,7 @@ exports:
       '"webhook-allow"'
     ]
   flotilla type ReadPart: $ReadPart
-  flotilla type ReadRequest: $ReadRequest
+  flotilla type ReadRequest: $ReadRequest_2
   flotilla type Receipt: $Receipt_2
   flotilla type Remedy: $Remedy
   flotilla type Resolution: $Resolution
@@ -370,6 +373,9 @@ exports:
             exposition: { (): { returns: { Promise<0>: { body: string, contentType: string } } } },
             firstCounter: Gauge,
             forwarded: Counter,
+            indexLagEvents: Gauge,
+            indexMemoryBytes: Gauge,
+            indexRebuilds: Counter,
             isLeader: Gauge,
             knownAgain: Counter,
             lastIndex: Gauge,
@@ -688,6 +694,9 @@ exports:
             exposition: { (): { returns: { Promise<0>: { body: string, contentType: string } } } },
             firstCounter: Gauge,
             forwarded: Counter,
+            indexLagEvents: Gauge,
+            indexMemoryBytes: Gauge,
+            indexRebuilds: Counter,
             isLeader: Gauge,
             knownAgain: Counter,
             lastIndex: Gauge,
@@ -1273,6 +1282,16 @@ types:
     events: { (): { arg0: number, returns: void } }
   $CallOptions:
     signal?: AbortSignal
+  $CallTerms:
+    action:
+      [
+        undefined,
+        { $case: '"cancel"', value: $CancelCall },
+        { $case: '"get"', value: $GetRequest },
+        { $case: '"read"', value: $ReadRequest }
+      ]
+    timeoutMs: number
+    windowBytes: number
   $Caller:
     account?: $Account
     address?: string
@@ -1282,6 +1301,7 @@ types:
     principal: string
     rateLimits?: { Array<0>: $RateLimit }
     via?: number
+  $CancelCall: {}
   $CatalogueEntry:
     group: number
     incarnation: string
@@ -1334,6 +1354,7 @@ types:
     hosts: $Hosts
     incarnation: $IncarnationPin
     onConnected: { (): { arg0: string, returns: void } }
+    pool: $ConnectionPool
     stream: string
     timeoutMs: number
   $ClientOptions:
@@ -1423,6 +1444,14 @@ types:
     members?: { Array<0>: $Seat }
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
+  $ConnectionPool:
+    (class): "true"
+    close: { (): { arg0: $FlotillaError, returns: void } }
+    connection: { (): { arg0: string, arg1: $Lane, returns: internal } }
+    dropIfBroken: { (): { arg0: internal, returns: void } }
+    mayMultiplex: { (): { arg0: string, arg1: $Lane, returns: boolean } }
+    multiplexer: { (): { arg0: string, arg1: $Lane, arg2: number, returns: $Multiplexer } }
+  $Consistency: [ Consistency.CONFIRMED, Consistency.LOCAL, Consistency.UNSPECIFIED ]
   $ConsumerGroup:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
@@ -1502,6 +1531,8 @@ types:
   $DatabaseOptions:
     required?: $IndexRange
     writeBufferBytes: number
+  $DatabaseReader:
+    get: { (): { arg0: number, returns: { Promise<0>: [ Uint8Array, undefined ] } } }
   $Delivery:
     (class): "true"
     acknowledge: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
@@ -1523,10 +1554,12 @@ types:
   $Disk:
     createDatabase: { (): { arg0: string, arg1: $DatabaseOptions, returns: { Promise<0>: $DiskDatabase } } }
     databaseIsEmpty: { (): { arg0: string, returns: { Promise<0>: boolean } } }
+    isOfHost?: boolean
     list: { (): { arg0: string, returns: { Promise<0>: { Array<0>: string } } } }
     makeDirectory: { (): { arg0: string, returns: { Promise<0>: void } } }
     openDatabase: { (): { arg0: string, arg1: $DatabaseOptions, returns: { Promise<0>: $DiskDatabase } } }
     openFile: { (): { arg0: string, arg1?: $FileOptions, returns: { Promise<0>: [ $DiskFile, undefined ] } } }
+    openReader?: { (): { arg0: string, returns: { Promise<0>: [ $DatabaseReader, undefined ] } } }
     readFile: { (): { arg0: string, returns: { Promise<0>: [ Uint8Array, undefined ] } } }
     remove: { (): { arg0: string, returns: { Promise<0>: void } } }
     rename: { (): { arg0: string, arg1: string, returns: { Promise<0>: void } } }
@@ -1616,17 +1649,17 @@ types:
   $EventUseCases:
     (class): "true"
     append: { (): { arg0: $Caller, arg1: $NewBatch, returns: { Promise<0>: $Receipt_2 } } }
-    get: { (): { arg0: $Caller, arg1: $GetRequest, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
+    get: { (): { arg0: $Caller, arg1: $GetRequest_2, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
     openProducer: { (): { arg0: $Caller, arg1: $ProducerName, returns: { Promise<0>: $OpenedAs } } }
     produce: { (): { arg0: $Caller, arg1: $ProducerStream, returns: { Promise<0>: void } } }
     publish: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: { Promise<0>: number } } }
-    read: { (): { arg0: $Caller, arg1: $ReadRequest, arg2?: AbortSignal, returns: { AsyncIterable<0>: $ReadPart } } }
+    read: { (): { arg0: $Caller, arg1: $ReadRequest_2, arg2?: AbortSignal, returns: { AsyncIterable<0>: $ReadPart } } }
     readInto:
       {
         ():
           {
             arg0: $Caller,
-            arg1: $ReadRequest,
+            arg1: $ReadRequest_2,
             arg2: { (of): $Sink, <0>: $ReadPart },
             arg3: AbortSignal,
             returns: { Promise<0>: void }
@@ -1645,7 +1678,14 @@ types:
     id: [ "null", string ]
     namespace: string
   $FileOptions:
+    hasSmallReads?: boolean
     isJournal?: boolean
+  $Filter:
+    exclude: { Array<0>: string }
+    globs: { Array<0>: string }
+    ignoreCase: boolean
+    types: { Array<0>: string }
+    where: { Array<0>: string }
   $FilterOptions:
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
@@ -1736,6 +1776,7 @@ types:
                 glob?: [ string, { Array<0>: string } ],
                 ignoreCase?: boolean,
                 last?: number,
+                latest?: boolean,
                 limit?: number,
                 nonDurable?: boolean,
                 onCaughtUp?: { (): { returns: void } },
@@ -1808,6 +1849,10 @@ types:
     clusterId: string
     membership: $Configuration
   $GetRequest:
+    id: string
+    incarnation: string
+    stream: string
+  $GetRequest_2:
     id: string
     incarnation?: string
     stream: string
@@ -1974,8 +2019,10 @@ types:
     signal: AbortSignal
   $IncarnationPin:
     (class): "true"
+    acknowledged: { (): { arg0: { incarnation: string, lastId: string }, returns: void } }
     first: string
     forget: { (): { returns: void } }
+    lastAcknowledgedId: string
     meet: { (): { arg0: string, returns: void } }
   $IndexRange:
     first: number
@@ -2043,6 +2090,7 @@ types:
     incarnation?: string
     leaderOnly?: boolean
     stream: string
+  $Lane: [ '"bulk"', '"calls"', '"reads"' ]
   $LogCopy:
     checkpoint: Uint8Array
     records: { (): { returns: { AsyncIterable<0>: { Array<0>: { bytes: Uint8Array } } } } }
@@ -2106,6 +2154,7 @@ types:
         '"member-address"',
         '"member-away"',
         '"member-drained"',
+        '"member-key"',
         '"member-leaving"',
         '"member-left"',
         '"member"',
@@ -2186,6 +2235,23 @@ types:
       {
         (): { arg0: { (): { arg0: $MemberRequest, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
+  $MultiplexedCall:
+    (class): "true"
+    cancel: { (): { arg0?: $FlotillaError, returns: void } }
+    end: { (): { arg0: [ $FlotillaError, undefined ], returns: void } }
+    id: number
+    next: { (): { returns: { Promise<0>: [ Uint8Array, undefined ] } } }
+    onEnd: [ undefined, { (): { returns: void } } ]
+    push: { (): { arg0: Uint8Array, returns: void } }
+    terms: $CallTerms
+  $Multiplexer:
+    (class): "true"
+    acceptsCalls: boolean
+    addCredit: { (): { arg0: $MultiplexedCall, arg1: number, returns: void } }
+    cancel: { (): { arg0: $MultiplexedCall, returns: void } }
+    close: { (): { arg0?: $FlotillaError, returns: void } }
+    run: { (): { arg0: { Promise<0>: void }, returns: { Promise<0>: $FlotillaError } } }
+    start: { (): { arg0: $CallTerms, returns: $MultiplexedCall } }
   $NamespaceFilter:
     matches: { (): { arg0: string, returns: boolean } }
     names?: { Array<0>: string }
@@ -2464,6 +2530,7 @@ types:
     glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
     last?: number
+    latest?: boolean
     limit?: number
     nonDurable?: boolean
     onCaughtUp?: { (): { returns: void } }
@@ -2487,6 +2554,28 @@ types:
     - { id: $EventId, kind: '"checkpoint"' }
     - { kind: '"caught-up"' }
   $ReadRequest:
+    backwards: boolean
+    channel: string
+    checkpoints: boolean
+    consistency: $Consistency
+    endAt: string
+    endBefore: string
+    filter: [ $Filter, undefined ]
+    fromNow: boolean
+    glob: string
+    incarnation: string
+    last: number
+    latest: boolean
+    limit: number
+    nonDurable: boolean
+    packed: boolean
+    sinceMs: number
+    startAfter: string
+    startAt: string
+    stream: string
+    tail: boolean
+    untilMs: number
+  $ReadRequest_2:
     backwards?: boolean
     channel?: string
     checkpoints?: boolean
@@ -2746,7 +2835,9 @@ types:
     bootCounter: number
     boots: { Array<0>: string }
     clusterId?: string
+    format: number
     instance: string
+    migration?: [ '"finished"', '"started"' ]
     predecessor?: { clusterId: string, instance: string, members: { Array<0>: $Member }, reason: string }
     promised?: { Array<0>: $Member }
     stampedBoot?: number
@@ -3009,6 +3100,7 @@ types:
                 glob?: [ generic, { Array<0>: generic } ],
                 ignoreCase?: boolean,
                 last?: number,
+                latest?: boolean,
                 limit?: number,
                 nonDurable?: boolean,
                 onCaughtUp?: { (): { returns: void } },

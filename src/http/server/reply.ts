@@ -87,7 +87,9 @@ export class Reply {
       response.socket?.destroySoon();
       return;
     }
-    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest };
+    // Release a8c31cb, which had no /v1 API, reported failures under `error`.
+    const deprecated = this.request.url?.startsWith('/v1/') ? {} : { error: rest.detail };
+    const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest, ...deprecated };
     const text = `${JSON.stringify(problem)}\n`;
     const waitSeconds = headers['Retry-After'];
     // An EventSource gives up for good at any status but 200, and comes again where a stream ends.

@@ -1,7 +1,27 @@
 import type { GroupId } from '../../base/index.js';
 import type { Stream, StreamHost } from '../../stream/index.js';
 
-const GROUP_MEMBERS = ['self', 'members', 'incarnation', 'role', 'term', 'leader', 'begin', 'commitIndex', 'tail', 'storedBytes', 'membership', 'matchIndexes', 'confirmReadIndex', 'read', 'waitCommitted', 'indexOfCounter', 'roleChanged', 'handOver', 'leave'] as const;
+const GROUP_MEMBERS = [
+  'self',
+  'members',
+  'incarnation',
+  'role',
+  'term',
+  'leader',
+  'begin',
+  'commitIndex',
+  'tail',
+  'storedBytes',
+  'membership',
+  'matchIndexes',
+  'confirmReadIndex',
+  'read',
+  'waitCommitted',
+  'indexOfCounter',
+  'roleChanged',
+  'handOver',
+  'leave',
+] as const;
 const STREAM_MEMBERS = ['submit', 'proposeFor', 'byNamespace'] as const;
 
 /** A live view of a stream and its Raft group, which were one object in a8c31cb. */
@@ -42,7 +62,11 @@ function replicaOf(stream: Stream): Replica {
   return delegate(delegate(renamed, stream.group, GROUP_MEMBERS), stream, STREAM_MEMBERS);
 }
 
-function delegate<Target, Source, Key extends keyof Source>(target: Target, source: Source, keys: readonly Key[]): Target & Pick<Source, Key> {
+function delegate<Target, Source, Key extends keyof Source>(
+  target: Target,
+  source: Source,
+  keys: readonly Key[],
+): Target & Pick<Source, Key> {
   for (const key of keys) {
     const get = (): unknown => {
       const value = source[key];

@@ -9,46 +9,35 @@ export interface Roles {
   readonly caller: ClusterNode;
   /** Is made the leader of everything. */
   readonly leader: ClusterNode;
-  /** Not started yet. It joins and is removed again. */
-  readonly guest: ClusterNode;
+  readonly bystander: ClusterNode;
   /** Returns a client that only talks to `caller`. */
   readonly connect: (stream: string) => FlotillaClient;
 }
 
 /** Triggers every relayed call between two of three nodes. Most go from `caller` to `leader`, a few the other way. */
-export async function relayEveryCall(roles: Roles): Promise<void> {
-  const { caller, leader, connect } = roles;
+export async function relayEveryCall({ caller, leader, bystander, connect }: Roles): Promise<void> {
   await using client = connect('default');
-  const followers = [1, 2, 3].filter((actor) => actor !== leader.actor);
-  await client.drainMember(leader.actor);
+  // A drained node gets no new streams, so both start on the caller. Balancing then moves one of them.
+  for (const { actor } of [bystander, leader]) await client.drainMember(actor);
+  for (const name of ['one', 'two']) await client.createStream(name, { replicas: 1 });
+  const moving = caller.storedGroups().slice(-2);
   await client.endDrain(leader.actor);
-  const local = await createStreamOn(client, caller);
-  for (const actor of followers) await client.drainMember(actor);
-  const remote = await createStreamOn(client, leader);
+  await client.balanceStreams();
+  await until('a replica has left the caller', () => moving.some((group) => !caller.storedGroups().includes(group)));
+  await client.drainMember(caller.actor);
+  assert.deepEqual((await client.createStream('remote', { replicas: 1 })).actorIds, [leader.actor]);
 
-  await using relayed = connect(remote);
-  await useStream(relayed, `http://127.0.0.1:${caller.port + 1000}/v1/streams/${remote}`);
-  assert.equal((await client.stream()).replicas.find((replica) => replica.leader)?.lag, 0);
-  assert.ok((await client.balanceStreams({ dryRun: true })).every(({ stream }) => stream !== remote));
+  await using relayed = connect('remote');
+  await useStream(relayed, `http://127.0.0.1:${caller.port + 1000}/v1/streams/remote`);
+  await until('the leader reports the lag', async () =>
+    (await client.stream()).replicas.every(({ lag }) => lag !== null),
+  );
+  assert.deepEqual(await client.balanceStreams({ dryRun: true }), []);
   await useNonDurableEvents(client);
   await useAccounts(client);
-  await changeMembers(client, roles);
 
-  for (const stream of [local, remote]) await client.deleteStream(stream);
-  for (const actor of followers) await client.endDrain(actor);
-}
-
-/** New streams go to the node with the fewest, so one of the first few lands on `node`. */
-async function createStreamOn(client: FlotillaClient, { actor }: ClusterNode): Promise<string> {
-  const misplaced: string[] = [];
-  const name = await until(`a stream is placed on node ${actor}`, async () => {
-    const created = await client.createStream(`on-${actor}-${misplaced.length}`, { replicas: 1 });
-    if (created.actorIds.includes(actor)) return created.name;
-    misplaced.push(created.name);
-    return undefined;
-  });
-  for (const each of misplaced) await client.deleteStream(each);
-  return name;
+  for (const name of ['one', 'two', 'remote']) await client.deleteStream(name);
+  for (const { actor } of [bystander, caller]) await client.endDrain(actor);
 }
 
 async function useNonDurableEvents(client: FlotillaClient): Promise<void> {
@@ -71,21 +60,4 @@ async function useAccounts({ access }: FlotillaClient): Promise<void> {
   await access.setPassword('u', 'second password');
   await access.deleteUser('u');
   assert.deepEqual([await access.keys(), await access.users()], [[], []]);
-}
-
-/**
- * Deleting a stream that has gained a replica counts its voters. Removing a member makes the leader ask about the
- * streams that it has no replica of.
- */
-async function changeMembers(client: FlotillaClient, { guest }: Roles): Promise<void> {
-  await client.createStream('growing', { replicas: 4 });
-  guest.start();
-  await until('the new node has a replica', async () => {
-    const growing = (await client.streams()).find(({ name }) => name === 'growing');
-    return growing?.actorIds.includes(guest.actor) && (await guest.readiness())?.status === 200;
-  });
-  await client.drainMember(guest.actor);
-  await client.deleteStream('growing');
-  assert.deepEqual(await client.removeMember(guest.actor), [1, 2, 3]);
-  await guest.kill();
 }

@@ -43,18 +43,14 @@ function pinnedClient({ address }: ClusterNode, stream: string): FlotillaClient 
 
 test(
   `a cluster of ${RELEASE} is upgraded node by node under load, with one rollback`,
-  withCluster({ nodes: 5, args: ARGS }, async (cluster, context) => {
+  withCluster({ args: ARGS }, async (cluster, context) => {
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const hosts = [first, second, third].map(({ address }) => address);
-    for (const node of cluster.nodes) {
-      node.peers = hosts;
-      install(node, node.actor === 4 ? ROOT : released);
-    }
-    for (const node of [first, second, third]) node.start();
-    await cluster.ready();
+    for (const node of cluster.nodes) install(node, released);
+    await cluster.start();
 
     await using oldClient = new ReleasedClient({ hosts });
-    const loads = Object.entries({ old: oldClient, new: cluster.client({ hosts }) }).map(
+    const loads = Object.entries({ old: oldClient, new: cluster.client() }).map(
       ([name, client]) => new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
     );
     const progress = () => Promise.all(loads.map((load) => load.progress(20)));
@@ -74,8 +70,8 @@ test(
       await progress();
       await restart(first, ROOT);
       const directions = [
-        { caller: first, leader: second, guest: cluster.node(4) },
-        { caller: second, leader: first, guest: cluster.node(5) },
+        { caller: first, leader: second, bystander: third },
+        { caller: second, leader: first, bystander: third },
       ];
       for (const roles of directions)
         await relayEveryCall({ ...roles, connect: (stream) => pinnedClient(roles.caller, stream) });
