@@ -94,6 +94,8 @@ class TypeDescriber {
     if (file.includes('/typescript/lib/')) return this.withArguments(symbol.name.replace(/^Readonly/, ''), type);
     if (isExternal(symbol)) return symbol.name;
     if (symbol.flags & SymbolFlags.Class && !PUBLIC_CLASSES.test(file)) return INTERNAL;
+    // A constructor argument that programs can neither create nor obtain.
+    if (symbol.name === 'ClientContext') return INTERNAL;
     // Only a node updates its metrics, so their names are public and their methods are not.
     if (file.includes('/telemetry/') && /Counter|Gauge|Histogram|State/.test(symbol.name)) return INTERNAL;
     const { target = type } = type as ts.TypeReference;

@@ -281,7 +281,7 @@ exports:
       '"webhook-allow"'
     ]
   flotilla type ReadPart: $ReadPart
-  flotilla type ReadRequest: $ReadRequest_2
+  flotilla type ReadRequest: $ReadRequest
   flotilla type Receipt: $Receipt_2
   flotilla type Remedy: $Remedy
   flotilla type Resolution: $Resolution
@@ -988,7 +988,7 @@ exports:
   flotilla/client type WebhookInfo: $WebhookInfo
   flotilla/client type WebhookOptions: $WebhookOptions
   flotilla/client value Access:
-    new(): { arg0: $ClientContext, returns: $Access }
+    new(): { arg0: internal, returns: $Access }
   flotilla/client value Aggregate: {}
   flotilla/client value Channel: {}
   flotilla/client value ConsumerGroup: {}
@@ -1282,16 +1282,6 @@ types:
     events: { (): { arg0: number, returns: void } }
   $CallOptions:
     signal?: AbortSignal
-  $CallTerms:
-    action:
-      [
-        undefined,
-        { $case: '"cancel"', value: $CancelCall },
-        { $case: '"get"', value: $GetRequest },
-        { $case: '"read"', value: $ReadRequest }
-      ]
-    timeoutMs: number
-    windowBytes: number
   $Caller:
     account?: $Account
     address?: string
@@ -1301,7 +1291,6 @@ types:
     principal: string
     rateLimits?: { Array<0>: $RateLimit }
     via?: number
-  $CancelCall: {}
   $CatalogueEntry:
     group: number
     incarnation: string
@@ -1345,18 +1334,6 @@ types:
     filter: $StoredFilter
     madeAt: number
     name: string
-  $ClientContext:
-    closing: AbortSignal
-    cluster: internal
-    connectTimeoutMs: number
-    deprecated?: $DeprecatedClientOptions
-    followLeader: boolean
-    hosts: $Hosts
-    incarnation: $IncarnationPin
-    onConnected: { (): { arg0: string, returns: void } }
-    pool: $ConnectionPool
-    stream: string
-    timeoutMs: number
   $ClientOptions:
     apiKey?: string
     ca?: string
@@ -1444,14 +1421,6 @@ types:
     members?: { Array<0>: $Seat }
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
-  $ConnectionPool:
-    (class): "true"
-    close: { (): { arg0: $FlotillaError, returns: void } }
-    connection: { (): { arg0: string, arg1: $Lane, returns: internal } }
-    dropIfBroken: { (): { arg0: internal, returns: void } }
-    mayMultiplex: { (): { arg0: string, arg1: $Lane, returns: boolean } }
-    multiplexer: { (): { arg0: string, arg1: $Lane, arg2: number, returns: $Multiplexer } }
-  $Consistency: [ Consistency.CONFIRMED, Consistency.LOCAL, Consistency.UNSPECIFIED ]
   $ConsumerGroup:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
@@ -1547,10 +1516,6 @@ types:
     attempt: number
     event: $Event_2
     id: number
-  $DeprecatedClientOptions:
-    maxEventBytes?: number
-    onRetry?: { (): { arg0: $Retry, returns: void } }
-    onUnknown?: [ '"fail"', '"retry"' ]
   $Disk:
     createDatabase: { (): { arg0: string, arg1: $DatabaseOptions, returns: { Promise<0>: $DiskDatabase } } }
     databaseIsEmpty: { (): { arg0: string, returns: { Promise<0>: boolean } } }
@@ -1649,17 +1614,17 @@ types:
   $EventUseCases:
     (class): "true"
     append: { (): { arg0: $Caller, arg1: $NewBatch, returns: { Promise<0>: $Receipt_2 } } }
-    get: { (): { arg0: $Caller, arg1: $GetRequest_2, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
+    get: { (): { arg0: $Caller, arg1: $GetRequest, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
     openProducer: { (): { arg0: $Caller, arg1: $ProducerName, returns: { Promise<0>: $OpenedAs } } }
     produce: { (): { arg0: $Caller, arg1: $ProducerStream, returns: { Promise<0>: void } } }
     publish: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: { Promise<0>: number } } }
-    read: { (): { arg0: $Caller, arg1: $ReadRequest_2, arg2?: AbortSignal, returns: { AsyncIterable<0>: $ReadPart } } }
+    read: { (): { arg0: $Caller, arg1: $ReadRequest, arg2?: AbortSignal, returns: { AsyncIterable<0>: $ReadPart } } }
     readInto:
       {
         ():
           {
             arg0: $Caller,
-            arg1: $ReadRequest_2,
+            arg1: $ReadRequest,
             arg2: { (of): $Sink, <0>: $ReadPart },
             arg3: AbortSignal,
             returns: { Promise<0>: void }
@@ -1680,12 +1645,6 @@ types:
   $FileOptions:
     hasSmallReads?: boolean
     isJournal?: boolean
-  $Filter:
-    exclude: { Array<0>: string }
-    globs: { Array<0>: string }
-    ignoreCase: boolean
-    types: { Array<0>: string }
-    where: { Array<0>: string }
   $FilterOptions:
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
@@ -1850,10 +1809,6 @@ types:
     membership: $Configuration
   $GetRequest:
     id: string
-    incarnation: string
-    stream: string
-  $GetRequest_2:
-    id: string
     incarnation?: string
     stream: string
   $Grant:
@@ -1996,14 +1951,6 @@ types:
   $HardState:
     term: number
     vote: [ number, undefined ]
-  $Hosts:
-    (class): "true"
-    after: { (): { arg0: string, returns: string } }
-    all: { Array<0>: string }
-    failed: { (): { arg0: string, returns: void } }
-    learn: { (): { arg0: string, returns: void } }
-    prefer: { (): { arg0: string, returns: void } }
-    preferred: string
   $Identity:
     certificate: string
     key: string
@@ -2017,13 +1964,6 @@ types:
     send: { (): { arg0: unknown, returns: [ undefined, { Promise<0>: void } ] } }
     sentAfterMs: number
     signal: AbortSignal
-  $IncarnationPin:
-    (class): "true"
-    acknowledged: { (): { arg0: { incarnation: string, lastId: string }, returns: void } }
-    first: string
-    forget: { (): { returns: void } }
-    lastAcknowledgedId: string
-    meet: { (): { arg0: string, returns: void } }
   $IndexRange:
     first: number
     last: number
@@ -2090,7 +2030,6 @@ types:
     incarnation?: string
     leaderOnly?: boolean
     stream: string
-  $Lane: [ '"bulk"', '"calls"', '"reads"' ]
   $LogCopy:
     checkpoint: Uint8Array
     records: { (): { returns: { AsyncIterable<0>: { Array<0>: { bytes: Uint8Array } } } } }
@@ -2235,23 +2174,6 @@ types:
       {
         (): { arg0: { (): { arg0: $MemberRequest, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
-  $MultiplexedCall:
-    (class): "true"
-    cancel: { (): { arg0?: $FlotillaError, returns: void } }
-    end: { (): { arg0: [ $FlotillaError, undefined ], returns: void } }
-    id: number
-    next: { (): { returns: { Promise<0>: [ Uint8Array, undefined ] } } }
-    onEnd: [ undefined, { (): { returns: void } } ]
-    push: { (): { arg0: Uint8Array, returns: void } }
-    terms: $CallTerms
-  $Multiplexer:
-    (class): "true"
-    acceptsCalls: boolean
-    addCredit: { (): { arg0: $MultiplexedCall, arg1: number, returns: void } }
-    cancel: { (): { arg0: $MultiplexedCall, returns: void } }
-    close: { (): { arg0?: $FlotillaError, returns: void } }
-    run: { (): { arg0: { Promise<0>: void }, returns: { Promise<0>: $FlotillaError } } }
-    start: { (): { arg0: $CallTerms, returns: $MultiplexedCall } }
   $NamespaceFilter:
     matches: { (): { arg0: string, returns: boolean } }
     names?: { Array<0>: string }
@@ -2554,28 +2476,6 @@ types:
     - { id: $EventId, kind: '"checkpoint"' }
     - { kind: '"caught-up"' }
   $ReadRequest:
-    backwards: boolean
-    channel: string
-    checkpoints: boolean
-    consistency: $Consistency
-    endAt: string
-    endBefore: string
-    filter: [ $Filter, undefined ]
-    fromNow: boolean
-    glob: string
-    incarnation: string
-    last: number
-    latest: boolean
-    limit: number
-    nonDurable: boolean
-    packed: boolean
-    sinceMs: number
-    startAfter: string
-    startAt: string
-    stream: string
-    tail: boolean
-    untilMs: number
-  $ReadRequest_2:
     backwards?: boolean
     channel?: string
     checkpoints?: boolean

@@ -5,45 +5,45 @@ exports:
   flotilla type Caller: $Caller
   flotilla type ConfigInput: $ConfigInput
   flotilla type Context:
-    Map<0>: ['"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"']
+    Map<0>: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ]
     Map<1>: string
-  flotilla type ContextOption: ['"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"']
+  flotilla type ContextOption: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ]
   flotilla type Contexts: $Contexts
   flotilla type Environment:
-    "[key]": [string, undefined]
+    "[key]": [ string, undefined ]
   flotilla type Flags:
-    actor-id?: [string, "true", { Array<0>: string }]
-    advertise?: [string, "true", { Array<0>: string }]
-    cluster-key?: [string, "true", { Array<0>: string }]
-    config?: [string, "true", { Array<0>: string }]
-    cors-origin?: [string, "true", { Array<0>: string }]
-    data-dir?: [string, "true", { Array<0>: string }]
-    election-timeout?: [string, "true", { Array<0>: string }]
-    heartbeat-interval?: [string, "true", { Array<0>: string }]
-    host?: [string, "true", { Array<0>: string }]
-    http-port?: [string, "true", { Array<0>: string }]
-    insecure?: [string, "true", { Array<0>: string }]
-    log-dest?: [string, "true", { Array<0>: string }]
-    log?: [string, "true", { Array<0>: string }]
-    max-age?: [string, "true", { Array<0>: string }]
-    max-bytes?: [string, "true", { Array<0>: string }]
-    max-cache-memory?: [string, "true", { Array<0>: string }]
-    max-event-bytes?: [string, "true", { Array<0>: string }]
-    max-events?: [string, "true", { Array<0>: string }]
-    max-token-age?: [string, "true", { Array<0>: string }]
-    metrics-public?: [string, "true", { Array<0>: string }]
-    metrics-streams?: [string, "true", { Array<0>: string }]
-    min-free-space?: [string, "true", { Array<0>: string }]
-    peer-addr?: [string, "true", { Array<0>: string }]
-    port?: [string, "true", { Array<0>: string }]
-    rate-limit?: [string, "true", { Array<0>: string }]
-    replace-after?: [string, "true", { Array<0>: string }]
-    segment-bytes?: [string, "true", { Array<0>: string }]
-    status-log?: [string, "true", { Array<0>: string }]
-    tls-cert?: [string, "true", { Array<0>: string }]
-    tls-key?: [string, "true", { Array<0>: string }]
-    watchdog-timeout?: [string, "true", { Array<0>: string }]
-    webhook-allow?: [string, "true", { Array<0>: string }]
+    actor-id?: [ string, "true", { Array<0>: string } ]
+    advertise?: [ string, "true", { Array<0>: string } ]
+    cluster-key?: [ string, "true", { Array<0>: string } ]
+    config?: [ string, "true", { Array<0>: string } ]
+    cors-origin?: [ string, "true", { Array<0>: string } ]
+    data-dir?: [ string, "true", { Array<0>: string } ]
+    election-timeout?: [ string, "true", { Array<0>: string } ]
+    heartbeat-interval?: [ string, "true", { Array<0>: string } ]
+    host?: [ string, "true", { Array<0>: string } ]
+    http-port?: [ string, "true", { Array<0>: string } ]
+    insecure?: [ string, "true", { Array<0>: string } ]
+    log-dest?: [ string, "true", { Array<0>: string } ]
+    log?: [ string, "true", { Array<0>: string } ]
+    max-age?: [ string, "true", { Array<0>: string } ]
+    max-bytes?: [ string, "true", { Array<0>: string } ]
+    max-cache-memory?: [ string, "true", { Array<0>: string } ]
+    max-event-bytes?: [ string, "true", { Array<0>: string } ]
+    max-events?: [ string, "true", { Array<0>: string } ]
+    max-token-age?: [ string, "true", { Array<0>: string } ]
+    metrics-public?: [ string, "true", { Array<0>: string } ]
+    metrics-streams?: [ string, "true", { Array<0>: string } ]
+    min-free-space?: [ string, "true", { Array<0>: string } ]
+    peer-addr?: [ string, "true", { Array<0>: string } ]
+    port?: [ string, "true", { Array<0>: string } ]
+    rate-limit?: [ string, "true", { Array<0>: string } ]
+    replace-after?: [ string, "true", { Array<0>: string } ]
+    segment-bytes?: [ string, "true", { Array<0>: string } ]
+    status-log?: [ string, "true", { Array<0>: string } ]
+    tls-cert?: [ string, "true", { Array<0>: string } ]
+    tls-key?: [ string, "true", { Array<0>: string } ]
+    watchdog-timeout?: [ string, "true", { Array<0>: string } ]
+    webhook-allow?: [ string, "true", { Array<0>: string } ]
   flotilla type Logging: $Logging
   flotilla type Metrics:
     appendSeconds: Histogram
@@ -61,7 +61,7 @@ exports:
     diskBallastBytes: Gauge
     diskFreeBytes: Gauge
     diskMinFreeBytes: Gauge
-    diskPressure: { set: { (): { arg0: ['"full"', '"low"', '"ok"'], returns: void } } }
+    diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } }
     electionsStarted: Counter
     electionsWon: Counter
     eventLoopDelayMax: Gauge
@@ -106,13 +106,13 @@ exports:
                         '"snapshot"',
                         '"timeout-now"',
                         '"vote-request"',
-                        '"vote-response"',
-                      ],
+                        '"vote-response"'
+                      ]
                   },
                 arg1?: number,
-                returns: void,
-              },
-          },
+                returns: void
+              }
+          }
       }
     messagesSent:
       {
@@ -134,13 +134,13 @@ exports:
                         '"snapshot"',
                         '"timeout-now"',
                         '"vote-request"',
-                        '"vote-response"',
-                      ],
+                        '"vote-response"'
+                      ]
                   },
                 arg1?: number,
-                returns: void,
-              },
-          },
+                returns: void
+              }
+          }
       }
     newBeginnings: Counter
     onCollect: { (): { arg0: { (): { returns: void } }, returns: void } }
@@ -148,7 +148,7 @@ exports:
     peerLinks:
       {
         reset: { (): { returns: void } },
-        set: { (): { arg0: { peer: number }, arg1: ['"closed"', '"open"', '"refused"'], returns: void } },
+        set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
       }
     persistRecords: Histogram
     persistSeconds: Histogram
@@ -162,11 +162,11 @@ exports:
           {
             ():
               {
-                arg0: { action: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"'] },
+                arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
                 arg1?: number,
-                returns: void,
-              },
-          },
+                returns: void
+              }
+          }
       }
     readStreams: Gauge
     recordsFetched: Counter
@@ -214,20 +214,19 @@ exports:
                         '"UNAUTHENTICATED"',
                         '"UNEXPECTED_EVENT"',
                         '"UNREACHABLE"',
-                        '"UPGRADE_NEEDED"',
-                      ],
+                        '"UPGRADE_NEEDED"'
+                      ]
                   },
                 arg1?: number,
-                returns: void,
-              },
-          },
+                returns: void
+              }
+          }
       }
     replicationLag: Gauge
     scrubbedBytes: Counter
     segmentsRepaired: Counter
     streamBytes: Gauge
-    streams:
-      { set: { (): { arg0: ['"candidate"', '"follower"', '"leader"', '"learner"'], arg1: number, returns: void } } }
+    streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
   flotilla type NewBatch: $NewBatch
   flotilla type OptionName:
     [
@@ -262,7 +261,7 @@ exports:
       '"tls-cert"',
       '"tls-key"',
       '"watchdog-timeout"',
-      '"webhook-allow"',
+      '"webhook-allow"'
     ]
   flotilla type ReadPart: $ReadPart
   flotilla type ReadRequest: $ReadRequest
@@ -306,7 +305,7 @@ exports:
         '"tls-cert"',
         '"tls-key"',
         '"watchdog-timeout"',
-        '"webhook-allow"',
+        '"webhook-allow"'
       ]
   flotilla value VERSION: string
   flotilla value createLogging:
@@ -331,7 +330,7 @@ exports:
             diskBallastBytes: Gauge,
             diskFreeBytes: Gauge,
             diskMinFreeBytes: Gauge,
-            diskPressure: { set: { (): { arg0: ['"full"', '"low"', '"ok"'], returns: void } } },
+            diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } },
             electionsStarted: Counter,
             electionsWon: Counter,
             eventLoopDelayMax: Gauge,
@@ -376,13 +375,13 @@ exports:
                                 '"snapshot"',
                                 '"timeout-now"',
                                 '"vote-request"',
-                                '"vote-response"',
-                              ],
+                                '"vote-response"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             messagesSent:
               {
@@ -404,13 +403,13 @@ exports:
                                 '"snapshot"',
                                 '"timeout-now"',
                                 '"vote-request"',
-                                '"vote-response"',
-                              ],
+                                '"vote-response"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             newBeginnings: Counter,
             onCollect: { (): { arg0: { (): { returns: void } }, returns: void } },
@@ -418,7 +417,7 @@ exports:
             peerLinks:
               {
                 reset: { (): { returns: void } },
-                set: { (): { arg0: { peer: number }, arg1: ['"closed"', '"open"', '"refused"'], returns: void } },
+                set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
               },
             persistRecords: Histogram,
             persistSeconds: Histogram,
@@ -432,11 +431,11 @@ exports:
                   {
                     ():
                       {
-                        arg0: { action: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"'] },
+                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             readStreams: Gauge,
             recordsFetched: Counter,
@@ -484,24 +483,20 @@ exports:
                                 '"UNAUTHENTICATED"',
                                 '"UNEXPECTED_EVENT"',
                                 '"UNREACHABLE"',
-                                '"UPGRADE_NEEDED"',
-                              ],
+                                '"UPGRADE_NEEDED"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             replicationLag: Gauge,
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
-            streams:
-              {
-                set:
-                  { (): { arg0: ['"candidate"', '"follower"', '"leader"', '"learner"'], arg1: number, returns: void } },
-              },
-          },
+            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
+          }
       }
   flotilla value environmentName:
     ():
@@ -539,9 +534,9 @@ exports:
             '"tls-cert"',
             '"tls-key"',
             '"watchdog-timeout"',
-            '"webhook-allow"',
+            '"webhook-allow"'
           ],
-        returns: string,
+        returns: string
       }
   flotilla value formatAddress:
     (): { arg0: $Address, returns: string }
@@ -560,12 +555,12 @@ exports:
                     Tuple<3>: '"api-key"',
                     Tuple<4>: '"token"',
                     Tuple<5>: '"ca"',
-                    Tuple<6>: '"cluster-key"',
+                    Tuple<6>: '"cluster-key"'
                   },
                 parseContexts: { (): { arg0: string, returns: $Contexts } },
-                withCurrentContext: { (): { arg0: string, arg1: string, returns: string } },
-              },
-          },
+                withCurrentContext: { (): { arg0: string, arg1: string, returns: string } }
+              }
+          }
       }
   flotilla value optionOf:
     ():
@@ -603,9 +598,9 @@ exports:
             '"tls-cert"',
             '"tls-key"',
             '"watchdog-timeout"',
-            '"webhook-allow"',
+            '"webhook-allow"'
           ],
-        returns: $ServerOption,
+        returns: $ServerOption
       }
   flotilla value parseAddress:
     (): { arg0: string, returns: $Address }
@@ -633,7 +628,7 @@ exports:
             diskBallastBytes: Gauge,
             diskFreeBytes: Gauge,
             diskMinFreeBytes: Gauge,
-            diskPressure: { set: { (): { arg0: ['"full"', '"low"', '"ok"'], returns: void } } },
+            diskPressure: { set: { (): { arg0: [ '"full"', '"low"', '"ok"' ], returns: void } } },
             electionsStarted: Counter,
             electionsWon: Counter,
             eventLoopDelayMax: Gauge,
@@ -678,13 +673,13 @@ exports:
                                 '"snapshot"',
                                 '"timeout-now"',
                                 '"vote-request"',
-                                '"vote-response"',
-                              ],
+                                '"vote-response"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             messagesSent:
               {
@@ -706,13 +701,13 @@ exports:
                                 '"snapshot"',
                                 '"timeout-now"',
                                 '"vote-request"',
-                                '"vote-response"',
-                              ],
+                                '"vote-response"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             newBeginnings: Counter,
             onCollect: { (): { arg0: { (): { returns: void } }, returns: void } },
@@ -720,7 +715,7 @@ exports:
             peerLinks:
               {
                 reset: { (): { returns: void } },
-                set: { (): { arg0: { peer: number }, arg1: ['"closed"', '"open"', '"refused"'], returns: void } },
+                set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
               },
             persistRecords: Histogram,
             persistSeconds: Histogram,
@@ -734,11 +729,11 @@ exports:
                   {
                     ():
                       {
-                        arg0: { action: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"'] },
+                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             readStreams: Gauge,
             recordsFetched: Counter,
@@ -786,33 +781,29 @@ exports:
                                 '"UNAUTHENTICATED"',
                                 '"UNEXPECTED_EVENT"',
                                 '"UNREACHABLE"',
-                                '"UPGRADE_NEEDED"',
-                              ],
+                                '"UPGRADE_NEEDED"'
+                              ]
                           },
                         arg1?: number,
-                        returns: void,
-                      },
-                  },
+                        returns: void
+                      }
+                  }
               },
             replicationLag: Gauge,
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
-            streams:
-              {
-                set:
-                  { (): { arg0: ['"candidate"', '"follower"', '"leader"', '"learner"'], arg1: number, returns: void } },
-              },
+            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
           },
         arg3?: $Internals,
-        returns: { Promise<0>: $RunningNode },
+        returns: { Promise<0>: $RunningNode }
       }
   flotilla value unrestricted:
     (): { arg0: string, returns: $Caller }
   flotilla/client type Access: $Access
   flotilla/client type AccessOptions: $AccessOptions
   flotilla/client type AccountInfo: $AccountInfo
-  flotilla/client type Action: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"']
+  flotilla/client type Action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
   flotilla/client type Aggregate: $Aggregate
   flotilla/client type AggregateScope: $AggregateScope
   flotilla/client type AppendConditions: $AppendConditions
@@ -860,7 +851,7 @@ exports:
       '"UNAUTHENTICATED"',
       '"UNEXPECTED_EVENT"',
       '"UNREACHABLE"',
-      '"UPGRADE_NEEDED"',
+      '"UPGRADE_NEEDED"'
     ]
   flotilla/client type Event: $Event
   flotilla/client type EventDefinitions: $EventDefinitions
@@ -903,7 +894,7 @@ exports:
   flotilla/client type Replica: $Replica
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
   flotilla/client type RetryOptions: $RetryOptions
-  flotilla/client type Role: ['"admin"', '"consumer"', '"monitor"', '"producer"']
+  flotilla/client type Role: [ '"admin"', '"consumer"', '"monitor"', '"producer"' ]
   flotilla/client type RotationOptions: $RotationOptions
   flotilla/client type RunOptions: $RunOptions
   flotilla/client type SecretOptions: $SecretOptions
@@ -928,7 +919,7 @@ exports:
   flotilla/client type WebhookInfo: $WebhookInfo
   flotilla/client type WebhookOptions: $WebhookOptions
   flotilla/client value Access:
-    new(): { arg0: $ClientContext, returns: $Access }
+    new(): { arg0: internal, returns: $Access }
   flotilla/client value Aggregate: {}
   flotilla/client value Channel: {}
   flotilla/client value ConsumerGroup: {}
@@ -979,11 +970,11 @@ exports:
             '"UNAUTHENTICATED"',
             '"UNEXPECTED_EVENT"',
             '"UNREACHABLE"',
-            '"UPGRADE_NEEDED"',
+            '"UPGRADE_NEEDED"'
           ],
         arg1: string,
         arg2?: { cause?: unknown, leader?: string, retryAfterMs?: number },
-        returns: $FlotillaError,
+        returns: $FlotillaError
       }
   flotilla/client value Producer: {}
   flotilla/client value Receipt: {}
@@ -1020,7 +1011,7 @@ exports:
   flotilla/offline value backUpAll:
     (): { arg0: $BackupAllOptions, returns: { AsyncGenerator<0>: $StreamBackup } }
   flotilla/offline value backupsIn:
-    (): { arg0: string, returns: { Promise<0>: [undefined, { Array<0>: { path: string, replicas: number } }] } }
+    (): { arg0: string, returns: { Promise<0>: [ undefined, { Array<0>: { path: string, replicas: number } } ] } }
   flotilla/offline value dumpNode:
     (): { arg0: $DumpOptions, arg1: $DumpSink, returns: { Promise<0>: $DumpedEnd } }
   flotilla/offline value inspectNode:
@@ -1032,9 +1023,9 @@ exports:
   flotilla/offline value recoverSurvivor:
     (): { arg0: $SurvivorOptions, arg1?: string, returns: { Promise<0>: $Survivor } }
   flotilla/offline value requireReached:
-    (): { arg0: [$DumpEnd, undefined], arg1: number, returns: void }
+    (): { arg0: [ $DumpEnd, undefined ], arg1: number, returns: void }
   flotilla/offline value requireSameActor:
-    (): { arg0: [$DumpEnd, undefined], arg1: $EventId, returns: void }
+    (): { arg0: [ $DumpEnd, undefined ], arg1: $EventId, returns: void }
   flotilla/offline value restoreFrom:
     (): { arg0: $RestoreOptions, returns: { Promise<0>: $Restored } }
   flotilla/offline value restoreInto:
@@ -1044,7 +1035,7 @@ exports:
       {
         arg0: string,
         arg1?: { (): { arg0: { bytes: number, of: number }, returns: void } },
-        returns: { Promise<0>: { backup: $BackupSummary, damages: { Array<0>: string } } },
+        returns: { Promise<0>: { backup: $BackupSummary, damages: { Array<0>: string } } }
       }
   flotilla/offline value verifyNode:
     (): { arg0: $StoppedNodeAddress, arg1?: $OnProgress, returns: { Promise<0>: $Verification } }
@@ -1052,8 +1043,7 @@ types:
   $Access:
     (class): "true"
     changePassword: { (): { arg0: string, arg1: string, arg2?: $ChangeOptions, returns: { Promise<0>: void } } }
-    createKey:
-      { (): { arg0: string, arg1: { Array<0>: $Grant }, arg2?: $AccountOptions, returns: { Promise<0>: $NewApiKey } } }
+    createKey: { (): { arg0: string, arg1: { Array<0>: $Grant }, arg2?: $AccountOptions, returns: { Promise<0>: $NewApiKey } } }
     createToken: { (): { arg0?: $TokenOptions, returns: { Promise<0>: $NewToken } } }
     createUser:
       {
@@ -1063,8 +1053,8 @@ types:
             arg1: string,
             arg2: { Array<0>: $Grant },
             arg3?: $AccountOptions,
-            returns: { Promise<0>: $AccountInfo },
-          },
+            returns: { Promise<0>: $AccountInfo }
+          }
       }
     deleteUser: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     key: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
@@ -1090,19 +1080,14 @@ types:
     revokeApiKey: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: void } } }
     rotateApiKey:
       {
-        ():
-          {
-            arg0: $Caller,
-            arg1: { name: string, overlapMs: number, stream?: undefined },
-            returns: { Promise<0>: string },
-          },
+        (): { arg0: $Caller, arg1: { name: string, overlapMs: number, stream?: undefined }, returns: { Promise<0>: string } }
       }
     setPassword: { (): { arg0: $Caller, arg1: { name: string, password: string }, returns: { Promise<0>: void } } }
     user: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: $User } } }
     users: { (): { arg0: $Caller, returns: { Promise<0>: { Array<0>: $User } } } }
   $Account:
     fingerprint: string
-    kind: ['"key"', '"user"']
+    kind: [ '"key"', '"user"' ]
     name: string
   $AccountInfo:
     createdMs: number
@@ -1121,15 +1106,15 @@ types:
       {
         ():
           {
-            arg0: { (): { arg0: generic, returns: [{ Array<0>: generic }, { Promise<0>: { Array<0>: generic } }] } },
+            arg0: { (): { arg0: generic, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] } },
             arg1?: $CallOptions,
-            returns: { Promise<0>: [$Receipt, undefined] },
-          },
+            returns: { Promise<0>: [ $Receipt, undefined ] }
+          }
       }
     read: { (): { arg0?: $CallOptions, returns: { Promise<0>: generic } } }
   $AggregateScope:
     - string
-    - { glob: [string, { Array<0>: string }] }
+    - { glob: [ string, { Array<0>: string } ] }
   $ApiKey:
     createdMs: number
     hash: string
@@ -1145,12 +1130,12 @@ types:
     types: { Array<0>: string }
   $AppendConditions:
     after?: string
-    expectLast?: [$ExpectedLast, { Array<0>: $ExpectedLast }]
-    expectNone?: [string, { Array<0>: string }]
+    expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
+    expectNone?: [ string, { Array<0>: string } ]
   $AppendOptions:
     after?: string
-    expectLast?: [$ExpectedLast, { Array<0>: $ExpectedLast }]
-    expectNone?: [string, { Array<0>: string }]
+    expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
+    expectNone?: [ string, { Array<0>: string } ]
     signal?: AbortSignal
   $AttemptReport:
     attempt: $WebhookAttempt_2
@@ -1172,11 +1157,11 @@ types:
                 ():
                   {
                     arg0: { readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } } },
-                    returns: { Promise<0>: $BackupRun },
-                  },
+                    returns: { Promise<0>: $BackupRun }
+                  }
               },
-            returns: { Promise<0>: $BackupRun },
-          },
+            returns: { Promise<0>: $BackupRun }
+          }
       }
   $BackupOptions:
     client: { readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } } }
@@ -1211,8 +1196,8 @@ types:
             arg1: $LogRequest,
             arg2: { (of): $Sink, <0>: $LogPart_2 },
             arg3: AbortSignal,
-            returns: { Promise<0>: void },
-          },
+            returns: { Promise<0>: void }
+          }
       }
   $BalanceOptions:
     dryRun?: boolean
@@ -1222,7 +1207,7 @@ types:
     - { kind: '"packed"', packed: $PackedBody }
   $CallMeter:
     again: { (): { returns: $CallMeter } }
-    call: { (): { arg0: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"'], returns: void } }
+    call: { (): { arg0: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ], returns: void } }
     events: { (): { arg0: number, returns: void } }
   $CallOptions:
     signal?: AbortSignal
@@ -1271,35 +1256,19 @@ types:
     delete: { (): { arg0: $Caller, arg1: $ChannelName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list:
       {
-        ():
-          {
-            arg0: $Caller,
-            arg1: { stream: string },
-            arg2?: AbortSignal,
-            returns: { Promise<0>: { Array<0>: $Channel_2 } },
-          },
+        (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $Channel_2 } } }
       }
     show: { (): { arg0: $Caller, arg1: $ChannelName, arg2?: AbortSignal, returns: { Promise<0>: $Channel_2 } } }
   $Channel_2:
     filter: $StoredFilter
     madeAt: number
     name: string
-  $ClientContext:
-    closing: AbortSignal
-    cluster: internal
-    connectTimeoutMs: number
-    followLeader: boolean
-    hosts: $Hosts
-    incarnation: $IncarnationPin
-    onConnected: { (): { arg0: string, returns: void } }
-    stream: string
-    timeoutMs: number
   $ClientOptions:
     apiKey?: string
     ca?: string
     connectTimeoutMs?: number
     followLeader?: boolean
-    hosts?: [string, { Array<0>: string }]
+    hosts?: [ string, { Array<0>: string } ]
     identity?: $Identity
     stream?: string
     timeoutMs?: number
@@ -1311,8 +1280,7 @@ types:
     nodes: { Array<0>: $NodeStatus_2 }
   $ClusterUseCases:
     (class): "true"
-    balance:
-      { (): { arg0: $Caller, arg1?: { dryRun?: boolean }, returns: { Promise<0>: { Array<0>: $StreamMove_2 } } } }
+    balance: { (): { arg0: $Caller, arg1?: { dryRun?: boolean }, returns: { Promise<0>: { Array<0>: $StreamMove_2 } } } }
     drain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: { Array<0>: string } } } }
     endDrain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: void } } }
     form: { (): { arg0: $Caller, arg1: { Array<0>: string }, returns: { Promise<0>: $Founding } } }
@@ -1323,54 +1291,54 @@ types:
             arg0: $Caller,
             arg1: { actor: number, group?: number, seat: $Seat, stream: string },
             arg2?: AbortSignal,
-            returns: { Promise<0>: boolean },
-          },
+            returns: { Promise<0>: boolean }
+          }
       }
     members: { (): { arg0: $Caller, returns: { Promise<0>: { Array<0>: $Member } } } }
     removeMember: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: { Array<0>: number } } } }
     status: { (): { arg0: $Caller, arg1?: { localOnly?: boolean }, returns: { Promise<0>: $ClusterStatus } } }
-    transferLeadership: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: [number, undefined] } } }
+    transferLeadership: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: [ number, undefined ] } } }
   $ConditionTerms:
     after?: $EventId
     exclude?: { Array<0>: string }
     globs: { Array<0>: string }
     types?: { Array<0>: string }
   $ConfigInput:
-    env: { "[key]": [string, undefined] }
+    env: { "[key]": [ string, undefined ] }
     flags:
       {
-        actor-id?: [string, "true", { Array<0>: string }],
-        advertise?: [string, "true", { Array<0>: string }],
-        cluster-key?: [string, "true", { Array<0>: string }],
-        config?: [string, "true", { Array<0>: string }],
-        cors-origin?: [string, "true", { Array<0>: string }],
-        data-dir?: [string, "true", { Array<0>: string }],
-        election-timeout?: [string, "true", { Array<0>: string }],
-        heartbeat-interval?: [string, "true", { Array<0>: string }],
-        host?: [string, "true", { Array<0>: string }],
-        http-port?: [string, "true", { Array<0>: string }],
-        insecure?: [string, "true", { Array<0>: string }],
-        log-dest?: [string, "true", { Array<0>: string }],
-        log?: [string, "true", { Array<0>: string }],
-        max-age?: [string, "true", { Array<0>: string }],
-        max-bytes?: [string, "true", { Array<0>: string }],
-        max-cache-memory?: [string, "true", { Array<0>: string }],
-        max-event-bytes?: [string, "true", { Array<0>: string }],
-        max-events?: [string, "true", { Array<0>: string }],
-        max-token-age?: [string, "true", { Array<0>: string }],
-        metrics-public?: [string, "true", { Array<0>: string }],
-        metrics-streams?: [string, "true", { Array<0>: string }],
-        min-free-space?: [string, "true", { Array<0>: string }],
-        peer-addr?: [string, "true", { Array<0>: string }],
-        port?: [string, "true", { Array<0>: string }],
-        rate-limit?: [string, "true", { Array<0>: string }],
-        replace-after?: [string, "true", { Array<0>: string }],
-        segment-bytes?: [string, "true", { Array<0>: string }],
-        status-log?: [string, "true", { Array<0>: string }],
-        tls-cert?: [string, "true", { Array<0>: string }],
-        tls-key?: [string, "true", { Array<0>: string }],
-        watchdog-timeout?: [string, "true", { Array<0>: string }],
-        webhook-allow?: [string, "true", { Array<0>: string }],
+        actor-id?: [ string, "true", { Array<0>: string } ],
+        advertise?: [ string, "true", { Array<0>: string } ],
+        cluster-key?: [ string, "true", { Array<0>: string } ],
+        config?: [ string, "true", { Array<0>: string } ],
+        cors-origin?: [ string, "true", { Array<0>: string } ],
+        data-dir?: [ string, "true", { Array<0>: string } ],
+        election-timeout?: [ string, "true", { Array<0>: string } ],
+        heartbeat-interval?: [ string, "true", { Array<0>: string } ],
+        host?: [ string, "true", { Array<0>: string } ],
+        http-port?: [ string, "true", { Array<0>: string } ],
+        insecure?: [ string, "true", { Array<0>: string } ],
+        log-dest?: [ string, "true", { Array<0>: string } ],
+        log?: [ string, "true", { Array<0>: string } ],
+        max-age?: [ string, "true", { Array<0>: string } ],
+        max-bytes?: [ string, "true", { Array<0>: string } ],
+        max-cache-memory?: [ string, "true", { Array<0>: string } ],
+        max-event-bytes?: [ string, "true", { Array<0>: string } ],
+        max-events?: [ string, "true", { Array<0>: string } ],
+        max-token-age?: [ string, "true", { Array<0>: string } ],
+        metrics-public?: [ string, "true", { Array<0>: string } ],
+        metrics-streams?: [ string, "true", { Array<0>: string } ],
+        min-free-space?: [ string, "true", { Array<0>: string } ],
+        peer-addr?: [ string, "true", { Array<0>: string } ],
+        port?: [ string, "true", { Array<0>: string } ],
+        rate-limit?: [ string, "true", { Array<0>: string } ],
+        replace-after?: [ string, "true", { Array<0>: string } ],
+        segment-bytes?: [ string, "true", { Array<0>: string } ],
+        status-log?: [ string, "true", { Array<0>: string } ],
+        tls-cert?: [ string, "true", { Array<0>: string } ],
+        tls-key?: [ string, "true", { Array<0>: string } ],
+        watchdog-timeout?: [ string, "true", { Array<0>: string } ],
+        webhook-allow?: [ string, "true", { Array<0>: string } ]
       }
     modeOf?: { (): { arg0: string, returns: number } }
     readFile: { (): { arg0: string, returns: string } }
@@ -1384,8 +1352,7 @@ types:
     Symbol.asyncIterator: { (): { returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
     create: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
-    deliveries:
-      { (): { arg0?: $LoopOptions, returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
+    deliveries: { (): { arg0?: $LoopOptions, returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
     dropParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     name: string
@@ -1398,8 +1365,8 @@ types:
           {
             arg0: { (): { arg0: { (of): $Delivery, <0>: generic, <1>: generic }, returns: unknown } },
             arg1?: { (of): $RunOptions, <0>: generic, <1>: generic },
-            returns: { Promise<0>: void },
-          },
+            returns: { Promise<0>: void }
+          }
       }
     set:
       {
@@ -1410,28 +1377,27 @@ types:
                 ackTimeoutMs?: number,
                 backoffMaxMs?: number,
                 backoffMs?: number,
-                exclude?: [string, { Array<0>: string }],
-                glob?: [string, { Array<0>: string }],
+                exclude?: [ string, { Array<0>: string } ],
+                glob?: [ string, { Array<0>: string } ],
                 ignoreCase?: boolean,
                 maxDeliveries?: number,
                 maxInFlight?: number,
                 maxInFlightPerMember?: number,
-                order?: ['"all"', '"namespace"', '"none"'],
-                type?: [string, { Array<0>: string }],
-                where?: [string, { Array<0>: string }],
+                order?: [ '"all"', '"namespace"', '"none"' ],
+                type?: [ string, { Array<0>: string } ],
+                where?: [ string, { Array<0>: string } ]
               },
             arg1?: $CallOptions,
-            returns: { Promise<0>: $GroupInfo },
-          },
+            returns: { Promise<0>: $GroupInfo }
+          }
       }
   $Contexts:
     byName:
       {
         Map<0>: string,
-        Map<1>:
-          { Map<0>: ['"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"'], Map<1>: string },
+        Map<1>: { Map<0>: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ], Map<1>: string }
       }
-    current: [string, undefined]
+    current: [ string, undefined ]
   $CopyPart:
     - { checkpointBytes: number, kind: '"start"', replicas: number, stream: string }
     - { kind: '"checkpoint"', piece: Uint8Array }
@@ -1479,8 +1445,8 @@ types:
     list: { (): { arg0: string, returns: { Promise<0>: { Array<0>: string } } } }
     makeDirectory: { (): { arg0: string, returns: { Promise<0>: void } } }
     openDatabase: { (): { arg0: string, arg1: $DatabaseOptions, returns: { Promise<0>: $DiskDatabase } } }
-    openFile: { (): { arg0: string, arg1?: $FileOptions, returns: { Promise<0>: [$DiskFile, undefined] } } }
-    readFile: { (): { arg0: string, returns: { Promise<0>: [Uint8Array, undefined] } } }
+    openFile: { (): { arg0: string, arg1?: $FileOptions, returns: { Promise<0>: [ $DiskFile, undefined ] } } }
+    readFile: { (): { arg0: string, returns: { Promise<0>: [ Uint8Array, undefined ] } } }
     remove: { (): { arg0: string, returns: { Promise<0>: void } } }
     rename: { (): { arg0: string, arg1: string, returns: { Promise<0>: void } } }
     syncDirectory: { (): { arg0: string, returns: { Promise<0>: void } } }
@@ -1502,8 +1468,8 @@ types:
   $DumpOptions:
     actor: number
     dataDir: string
-    stream: [number, string]
-    through: [$DumpEnd, undefined]
+    stream: [ number, string ]
+    through: [ $DumpEnd, undefined ]
   $DumpSink:
     begin: { (): { arg0: { incarnation: string }, returns: { Promise<0>: void } } }
     events: { (): { arg0: { Array<0>: $EventJson }, returns: { Promise<0>: boolean } } }
@@ -1513,7 +1479,7 @@ types:
   $Event:
     (class): "true"
     actor: number
-    contentType: [string, undefined]
+    contentType: [ string, undefined ]
     counter: number
     data: Uint8Array
     durable: boolean
@@ -1521,12 +1487,12 @@ types:
     json: { (): { returns: unknown } }
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
-    parentId: [string, undefined]
+    parentId: [ string, undefined ]
     text: { (): { returns: string } }
     timestamp: Date
     timestampMs: number
-    toJSON: { (): { returns: [$EventJson, $NonDurableEventJson] } }
-    type: [string, undefined]
+    toJSON: { (): { returns: [ $EventJson, $NonDurableEventJson ] } }
+    type: [ string, undefined ]
     value: { (): { returns: unknown } }
   $EventDefinitions:
     (class): "true"
@@ -1538,18 +1504,16 @@ types:
     counter: number
   $EventInput:
     contentType?: string
-    data?: [Uint8Array, "null", number, object, string, boolean]
-    metadata?: [{ Map<0>: string, Map<1>: string }, { "[key]": string }]
+    data?: [ Uint8Array, "null", number, object, string, boolean ]
+    metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
     namespace: string
     parentId?: string
     type?: string
   $EventIterator:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: $EventIterator } }
-    next:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event }] } } }
-    return:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event }] } } }
+    next: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event } ] } } }
+    return: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event } ] } } }
   $EventJson:
     contentType?: string
     data?: string
@@ -1584,8 +1548,8 @@ types:
             arg1: $ReadRequest,
             arg2: { (of): $Sink, <0>: $ReadPart },
             arg3: AbortSignal,
-            returns: { Promise<0>: void },
-          },
+            returns: { Promise<0>: void }
+          }
       }
   $Event_2:
     contentType: string
@@ -1597,16 +1561,16 @@ types:
     timestampMs: number
     type: string
   $ExpectedLast:
-    id: ["null", string]
+    id: [ "null", string ]
     namespace: string
   $FileOptions:
     isJournal?: boolean
   $FilterOptions:
-    exclude?: [string, { Array<0>: string }]
-    glob?: [string, { Array<0>: string }]
+    exclude?: [ string, { Array<0>: string } ]
+    glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
-    type?: [string, { Array<0>: string }]
-    where?: [string, { Array<0>: string }]
+    type?: [ string, { Array<0>: string } ]
+    where?: [ string, { Array<0>: string } ]
   $FilterTerms:
     exclude?: { Array<0>: string }
     globs?: { Array<0>: string }
@@ -1624,12 +1588,11 @@ types:
             arg0: $AggregateScope,
             arg1: generic,
             arg2: { (): { arg0: generic, arg1: $Event, returns: generic } },
-            returns: { (of): $Aggregate, <0>: generic, <1>: $Event, <2>: $EventInput },
-          },
+            returns: { (of): $Aggregate, <0>: generic, <1>: $Event, <2>: $EventInput }
+          }
       }
     append: { (): { arg0: { Array<0>: $EventInput }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
-    balanceStreams:
-      { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
+    balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
     channel: { (): { arg0: string, returns: $Channel } }
     channels: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
     close: { (): { returns: { Promise<0>: void } } }
@@ -1641,25 +1604,23 @@ types:
             arg1?:
               {
                 deadLetters?: boolean,
-                maxAgeMs?: ["null", number],
-                maxBytes?: ["null", number],
-                maxEvents?: ["null", number],
+                maxAgeMs?: [ "null", number ],
+                maxBytes?: [ "null", number ],
+                maxEvents?: [ "null", number ],
                 replicas?: number,
                 signal?: AbortSignal,
-                writer?: ["null", string],
+                writer?: [ "null", string ]
               },
-            returns: { Promise<0>: $StreamSummary },
-          },
+            returns: { Promise<0>: $StreamSummary }
+          }
       }
     deleteStream: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     drainMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: string } } } }
-    drained: { (): { arg0?: $CallOptions, returns: [undefined, { Promise<0>: void }] } }
+    drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     endDrain: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: void } } }
-    formCluster:
-      { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
+    formCluster: { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $Event } } }
-    group:
-      { (): { arg0: string, arg1?: $GroupOptions, returns: { (of): $ConsumerGroup, <0>: $Event, <1>: $EventInput } } }
+    group: { (): { arg0: string, arg1?: $GroupOptions, returns: { (of): $ConsumerGroup, <0>: $Event, <1>: $EventInput } } }
     groups: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
     openProducer: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $Producer } } }
@@ -1671,19 +1632,9 @@ types:
     removeMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     respond:
       {
-        ():
-          {
-            arg0: { id: string },
-            arg1: { Array<0>: $EventInput },
-            arg2?: $AppendOptions,
-            returns: { Promise<0>: $Receipt },
-          },
+        (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
       }
-    restoreLog:
-      {
-        ():
-          { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } },
-      }
+    restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
     setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
@@ -1696,12 +1647,12 @@ types:
               {
                 backwards?: boolean,
                 channel?: string,
-                consistency?: ['"confirmed"', '"local"'],
+                consistency?: [ '"confirmed"', '"local"' ],
                 endAt?: string,
                 endBefore?: string,
-                exclude?: [string, { Array<0>: string }],
+                exclude?: [ string, { Array<0>: string } ],
                 fromNow?: boolean,
-                glob?: [string, { Array<0>: string }],
+                glob?: [ string, { Array<0>: string } ],
                 ignoreCase?: boolean,
                 last?: number,
                 limit?: number,
@@ -1711,18 +1662,18 @@ types:
                 onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
-                since?: [Date, number],
+                since?: [ Date, number ],
                 startAfter?: string,
                 startAt?: string,
-                type?: [string, { Array<0>: string }],
-                until?: [Date, number],
-                where?: [string, { Array<0>: string }],
+                type?: [ string, { Array<0>: string } ],
+                until?: [ Date, number ],
+                where?: [ string, { Array<0>: string } ]
               },
-            returns: $EventIterator,
-          },
+            returns: $EventIterator
+          }
       }
     trace: { (): { arg0: string, arg1?: $TraceOptions, returns: { Promise<0>: $Trace } } }
-    transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [number, undefined] } } }
+    transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }
     typed: { (): { arg0: { (of): $EventDefinitions, <0>: generic }, returns: { (of): $TypedClient, <0>: generic } } }
     webhook: { (): { arg0: string, returns: $Webhook } }
     webhooks: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
@@ -1765,11 +1716,11 @@ types:
         '"UNAUTHENTICATED"',
         '"UNEXPECTED_EVENT"',
         '"UNREACHABLE"',
-        '"UPGRADE_NEEDED"',
+        '"UPGRADE_NEEDED"'
       ]
-    leader: [string, undefined]
+    leader: [ string, undefined ]
     name: '"FlotillaError"'
-    retryAfterMs: [number, undefined]
+    retryAfterMs: [ number, undefined ]
     retryable: boolean
     uncertain: boolean
   $Founding:
@@ -1780,8 +1731,7 @@ types:
     incarnation?: string
     stream: string
   $Grant:
-    actions:
-      { Array<0>: ['"admin"', '"append"', '"consume"', '"consumer"', '"manage"', '"monitor"', '"producer"', '"read"'] }
+    actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"consumer"', '"manage"', '"monitor"', '"producer"', '"read"' ] }
     namespaces?: { Array<0>: string }
     streams?: { Array<0>: string }
   $GroupChanges:
@@ -1804,7 +1754,7 @@ types:
     maxInFlightPerMember: number
     members: { Array<0>: $GroupMember }
     name: string
-    order: ['"all"', '"namespace"', '"none"']
+    order: [ '"all"', '"namespace"', '"none"' ]
     parked: number
     redelivered: number
     skipped: number
@@ -1832,16 +1782,16 @@ types:
     ackTimeoutMs?: number
     backoffMaxMs?: number
     backoffMs?: number
-    exclude?: [string, { Array<0>: string }]
-    glob?: [string, { Array<0>: string }]
+    exclude?: [ string, { Array<0>: string } ]
+    glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
     maxDeliveries?: number
     maxInFlight?: number
     maxInFlightPerMember?: number
-    order?: ['"all"', '"namespace"', '"none"']
-    start?: ['"beginning"', '"end"', { after: string }, { since: [Date, number] }]
-    type?: [string, { Array<0>: string }]
-    where?: [string, { Array<0>: string }]
+    order?: [ '"all"', '"namespace"', '"none"' ]
+    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ]
+    type?: [ string, { Array<0>: string } ]
+    where?: [ string, { Array<0>: string } ]
   $GroupReset:
     name: string
     start: $GroupStart_2
@@ -1854,12 +1804,12 @@ types:
     maxDeliveries: number
     maxInFlight: number
     maxInFlightPerMember: number
-    order: ['"all"', '"namespace"', '"none"']
+    order: [ '"all"', '"namespace"', '"none"' ]
   $GroupStart:
     - '"beginning"'
     - '"end"'
     - { after: string }
-    - { since: [Date, number] }
+    - { since: [ Date, number ] }
   $GroupStart_2:
     - '"beginning"'
     - '"end"'
@@ -1874,13 +1824,7 @@ types:
     drop: { (): { arg0: $Caller, arg1: $UnparkRequest, arg2?: AbortSignal, returns: { Promise<0>: number } } }
     list:
       {
-        ():
-          {
-            arg0: $Caller,
-            arg1: { stream: string },
-            arg2?: AbortSignal,
-            returns: { Promise<0>: { Array<0>: $GroupInfo_2 } },
-          },
+        (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $GroupInfo_2 } } }
       }
     parked:
       {
@@ -1889,8 +1833,8 @@ types:
             arg0: $Caller,
             arg1: $ParkedRequest,
             arg2: AbortSignal,
-            returns: { AsyncGenerator<0>: { Array<0>: $ParkedEvent_2 } },
-          },
+            returns: { AsyncGenerator<0>: { Array<0>: $ParkedEvent_2 } }
+          }
       }
     pull:
       {
@@ -1899,8 +1843,8 @@ types:
             arg0: $Caller,
             arg1: { limit: number, name: string, stream: string, waitMs: number },
             arg2?: AbortSignal,
-            returns: { Promise<0>: { Array<0>: $Delivery_2 } },
-          },
+            returns: { Promise<0>: { Array<0>: $Delivery_2 } }
+          }
       }
     replay: { (): { arg0: $Caller, arg1: $UnparkRequest, arg2?: AbortSignal, returns: { Promise<0>: number } } }
     reset: { (): { arg0: $Caller, arg1: $GroupReset, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
@@ -1916,24 +1860,16 @@ types:
                 name: string,
                 refused: { Array<0>: $Refusal },
                 report?: $AttemptReport,
-                stream: string,
+                stream: string
               },
             arg2?: AbortSignal,
-            returns: { Promise<0>: void },
-          },
+            returns: { Promise<0>: void }
+          }
       }
     show: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
   $HardState:
     term: number
-    vote: [number, undefined]
-  $Hosts:
-    (class): "true"
-    after: { (): { arg0: string, returns: string } }
-    all: { Array<0>: string }
-    failed: { (): { arg0: string, returns: void } }
-    learn: { (): { arg0: string, returns: void } }
-    prefer: { (): { arg0: string, returns: void } }
-    preferred: string
+    vote: [ number, undefined ]
   $Identity:
     certificate: string
     key: string
@@ -1942,20 +1878,11 @@ types:
     from: number
     receive:
       {
-        ():
-          {
-            arg0: { (): { arg0: unknown, returns: [undefined, void, { Promise<0>: void }] } },
-            returns: { Promise<0>: void },
-          },
+        (): { arg0: { (): { arg0: unknown, returns: [ undefined, void, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
-    send: { (): { arg0: unknown, returns: [undefined, { Promise<0>: void }] } }
+    send: { (): { arg0: unknown, returns: [ undefined, { Promise<0>: void } ] } }
     sentAfterMs: number
     signal: AbortSignal
-  $IncarnationPin:
-    (class): "true"
-    first: string
-    forget: { (): { returns: void } }
-    meet: { (): { arg0: string, returns: void } }
   $InitialSettings:
     maxAgeMs?: number
     maxBytes?: number
@@ -1968,18 +1895,18 @@ types:
     why?: string
   $InspectedGroup:
     group: number
-    hardState: [$HardState, string]
-    incarnation: [string, undefined]
+    hardState: [ $HardState, string ]
+    incarnation: [ string, undefined ]
     journaledThrough?: number
-    marker: [$Marker, string]
-    membership: [$Membership, undefined]
+    marker: [ $Marker, string ]
+    membership: [ $Membership, undefined ]
     segments: { Array<0>: $InspectedSegment }
-    stream: [string, undefined]
+    stream: [ string, undefined ]
   $InspectedNode:
     actor: number
     bytes: number
     groups: { Array<0>: $InspectedGroup }
-    identity: [$ShownIdentity, string]
+    identity: [ $ShownIdentity, string ]
     path: string
   $InspectedSegment:
     bytes: number
@@ -1987,7 +1914,7 @@ types:
     counters?: { from: number, to: number }
     records?: { from: number, to: number }
     sequence: number
-    state: ['"ahead"', '"damaged"', '"open"', '"sealed"']
+    state: [ '"ahead"', '"damaged"', '"open"', '"sealed"' ]
     terms?: { from: number, to: number }
     why?: string
   $Intake:
@@ -2004,10 +1931,9 @@ types:
       {
         ():
           {
-            arg0:
-              { run: { (): { returns: { Promise<0>: void } } }, stop: { (): { arg0: $FlotillaError, returns: void } } },
-            returns: { Promise<0>: void },
-          },
+            arg0: { run: { (): { returns: { Promise<0>: void } } }, stop: { (): { arg0: $FlotillaError, returns: void } } },
+            returns: { Promise<0>: void }
+          }
       }
   $Internals:
     versions?: $VersionRange
@@ -2024,16 +1950,16 @@ types:
     - { kind: '"file"', path: string }
     - { kind: '"stdout"' }
   $LogLevels:
-    default: ['"debug"', '"error"', '"info"', '"silent"', '"warn"']
+    default: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ]
     modules:
       {
-        api?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        formation?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        http?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        node?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        peer?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        raft?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        storage?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
+        api?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        formation?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        http?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        node?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        peer?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        raft?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        storage?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ]
       }
   $LogOptions:
     after?: { incarnation: string, tail: $LogTail }
@@ -2048,7 +1974,7 @@ types:
         confirmed: boolean,
         incarnation: string,
         kind: '"started"',
-        throughIndex: number,
+        throughIndex: number
       }
     - { kind: '"checkpoint"', piece: Uint8Array }
     - { kind: '"records"', records: { Array<0>: Uint8Array } }
@@ -2090,7 +2016,7 @@ types:
         '"stream"',
         '"user-deleted"',
         '"user-password"',
-        '"user"',
+        '"user"'
       ]
     payload: Uint8Array
     previousChecksum: number
@@ -2101,7 +2027,7 @@ types:
     incarnation?: string
     stream: string
   $LogStart:
-    checkpoint: [Uint8Array, undefined]
+    checkpoint: [ Uint8Array, undefined ]
     clusterId: string
     confirmed: boolean
     incarnation: string
@@ -2120,8 +2046,7 @@ types:
   $Logging:
     fatal: { (): { arg0: { "[key]": unknown }, arg1: string, returns: void } }
     flush: { (): { returns: { Promise<0>: void } } }
-    logger:
-      { (): { arg0: ['"api"', '"formation"', '"http"', '"node"', '"peer"', '"raft"', '"storage"'], returns: $Logger } }
+    logger: { (): { arg0: [ '"api"', '"formation"', '"http"', '"node"', '"peer"', '"raft"', '"storage"' ], returns: $Logger } }
     reopen: { (): { returns: void } }
   $LoggingOptions:
     actor: number
@@ -2148,21 +2073,17 @@ types:
   $MemberAnswer:
     - { deliveries: { Array<0>: $Delivery_2 }, kind: '"deliveries"' }
     - { group: $GroupInfo_2, incarnation: string, kind: '"joined"' }
-    - { kind: '"settled"', outcome: [$FlotillaError, $Receipt_2, undefined], requestId: string }
+    - { kind: '"settled"', outcome: [ $FlotillaError, $Receipt_2, undefined ], requestId: string }
   $MemberRequest:
     credit: number
     join?: $JoinRequest
     settlement?: $NumberedSettlement
   $MemberStream:
     address: string
-    answer: { (): { arg0: $MemberAnswer, returns: [undefined, { Promise<0>: void }] } }
+    answer: { (): { arg0: $MemberAnswer, returns: [ undefined, { Promise<0>: void } ] } }
     receive:
       {
-        ():
-          {
-            arg0: { (): { arg0: $MemberRequest, returns: [undefined, { Promise<0>: void }] } },
-            returns: { Promise<0>: void },
-          },
+        (): { arg0: { (): { arg0: $MemberRequest, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
   $Membership:
     learners: { Array<0>: number }
@@ -2239,14 +2160,14 @@ types:
     maxDeliveries?: number
     maxInFlight?: number
     maxInFlightPerMember?: number
-    order?: ['"all"', '"namespace"', '"none"']
+    order?: [ '"all"', '"namespace"', '"none"' ]
   $NewStreamOptions:
     deadLetters?: boolean
-    maxAgeMs?: ["null", number]
-    maxBytes?: ["null", number]
-    maxEvents?: ["null", number]
+    maxAgeMs?: [ "null", number ]
+    maxBytes?: [ "null", number ]
+    maxEvents?: [ "null", number ]
     replicas?: number
-    writer?: ["null", string]
+    writer?: [ "null", string ]
   $NewToken:
     expiresMs: number
     token: string
@@ -2266,7 +2187,7 @@ types:
     settings: $WebhookSettings
     start: $GroupStart_2
     stream: string
-  $NodeRole: ['"candidate"', '"follower"', '"leader"', '"learner"', '"unknown"']
+  $NodeRole: [ '"candidate"', '"follower"', '"leader"', '"learner"', '"unknown"' ]
   $NodeStatus:
     actorId: number
     address: string
@@ -2278,7 +2199,7 @@ types:
     leaderlessStreams: number
     ledStreams: number
     reachable: boolean
-    role: ['"candidate"', '"follower"', '"leader"', '"learner"', undefined]
+    role: [ '"candidate"', '"follower"', '"leader"', '"learner"', undefined ]
     storedBytes: number
     streams: number
     term: number
@@ -2321,11 +2242,11 @@ types:
     content: $BatchContent
     stream: string
   $NumberedBatch:
-    batch: [$FlotillaError, $NewBatch]
+    batch: [ $FlotillaError, $NewBatch ]
     requestId: string
   $NumberedSettlement:
     acknowledged: { Array<0>: number }
-    batch: [$NewBatch, undefined]
+    batch: [ $NewBatch, undefined ]
     extended: { Array<0>: number }
     refused: { Array<0>: $Refusal }
     report?: $AttemptReport
@@ -2354,7 +2275,7 @@ types:
     parkedMs: number
     reason: string
   $ParkedOptions:
-    glob?: [string, { Array<0>: string }]
+    glob?: [ string, { Array<0>: string } ]
     limit?: number
     signal?: AbortSignal
   $ParkedRequest:
@@ -2368,22 +2289,18 @@ types:
     hasGoneOut: { (): { returns: boolean } }
     receive:
       {
-        ():
-          {
-            arg0: { (): { arg0: unknown, returns: [undefined, void, { Promise<0>: void }] } },
-            returns: { Promise<0>: void },
-          },
+        (): { arg0: { (): { arg0: unknown, returns: [ undefined, void, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
-    send: { (): { arg0: unknown, arg1: number, returns: [undefined, { Promise<0>: void }] } }
+    send: { (): { arg0: unknown, arg1: number, returns: [ undefined, { Promise<0>: void } ] } }
   $PassedOnBatch:
     conditions?: { Array<0>: $ConditionTerms }
     content: { kind: '"packed"', packed: $PackedBody }
-    firstSentMsAgo: [number, undefined]
+    firstSentMsAgo: [ number, undefined ]
     incarnation?: string
     stamp?: $ProducerStamp
     stream: string
   $Permission:
-    actions: { Array<0>: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"'] }
+    actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
   $Permission_2:
@@ -2406,19 +2323,13 @@ types:
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
     append: { (): { arg0: { Array<0>: $EventInput }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     close: { (): { returns: { Promise<0>: void } } }
-    drained: { (): { arg0?: $CallOptions, returns: [undefined, { Promise<0>: void }] } }
+    drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     lastSequence: number
     name: string
     produce: { (): { arg0: $EventInput, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
     respond:
       {
-        ():
-          {
-            arg0: { id: string },
-            arg1: { Array<0>: $EventInput },
-            arg2?: $AppendOptions,
-            returns: { Promise<0>: $Receipt },
-          },
+        (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
       }
     writable: boolean
   $ProducerName:
@@ -2430,35 +2341,31 @@ types:
     producer: number
     sequence: number
   $ProducerStream:
-    answer: { (): { arg0: $ProduceAnswer, returns: [undefined, { Promise<0>: void }] } }
+    answer: { (): { arg0: $ProduceAnswer, returns: [ undefined, { Promise<0>: void } ] } }
     receive:
       {
-        ():
-          {
-            arg0: { (): { arg0: $NumberedBatch, returns: [undefined, { Promise<0>: void }] } },
-            returns: { Promise<0>: void },
-          },
+        (): { arg0: { (): { arg0: $NumberedBatch, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
-  $PropertyKey: [number, string, symbol]
+  $PropertyKey: [ number, string, symbol ]
   $Proposed:
     actor: number
     firstCounter: number
     index: number
     term: number
   $RateLimit:
-    action: ['"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"']
+    action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
     amount: number
     isGlobal?: "true"
-    per: ['"h"', '"m"', '"s"']
+    per: [ '"h"', '"m"', '"s"' ]
   $ReadOptions:
     backwards?: boolean
     channel?: string
-    consistency?: ['"confirmed"', '"local"']
+    consistency?: [ '"confirmed"', '"local"' ]
     endAt?: string
     endBefore?: string
-    exclude?: [string, { Array<0>: string }]
+    exclude?: [ string, { Array<0>: string } ]
     fromNow?: boolean
-    glob?: [string, { Array<0>: string }]
+    glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
     last?: number
     limit?: number
@@ -2468,13 +2375,13 @@ types:
     onReconnect?: { (): { arg0: $FlotillaError, returns: void } }
     onStarted?: { (): { arg0: $ReadStarted, returns: void } }
     signal?: AbortSignal
-    since?: [Date, number]
+    since?: [ Date, number ]
     startAfter?: string
     startAt?: string
     tail?: boolean
-    type?: [string, { Array<0>: string }]
-    until?: [Date, number]
-    where?: [string, { Array<0>: string }]
+    type?: [ string, { Array<0>: string } ]
+    until?: [ Date, number ]
+    where?: [ string, { Array<0>: string } ]
   $ReadPart:
     - $ReadStarted_2
     - { batches: { Array<0>: Uint8Array }, kind: '"batches"' }
@@ -2487,7 +2394,7 @@ types:
     backwards?: boolean
     channel?: string
     checkpoints?: boolean
-    consistency?: ['"confirmed"', '"default"', '"local"']
+    consistency?: [ '"confirmed"', '"default"', '"local"' ]
     endAt?: string
     endBefore?: string
     filter?: $FilterTerms
@@ -2505,11 +2412,11 @@ types:
     untilMs?: number
   $ReadStarted:
     confirmed: boolean
-    endId: [string, undefined]
+    endId: [ string, undefined ]
     incarnation: string
   $ReadStarted_2:
     confirmed: boolean
-    endId: [$EventId, undefined]
+    endId: [ $EventId, undefined ]
     incarnation: string
     kind: '"started"'
   $Receipt:
@@ -2550,19 +2457,14 @@ types:
     answer: { (): { arg0: $InboundRelay, returns: { Promise<0>: void } } }
     answerTo:
       {
-        ():
-          {
-            arg0: string,
-            arg1: { (): { arg0: $Caller, arg1: $InboundRelay, returns: { Promise<0>: void } } },
-            returns: void,
-          },
+        (): { arg0: string, arg1: { (): { arg0: $Caller, arg1: $InboundRelay, returns: { Promise<0>: void } } }, returns: void }
       }
     ask: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3?: AbortSignal, returns: { Promise<0>: unknown } } }
     open: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3: $RelayOptions, returns: $PassedOn } }
-  $Remedy: ['"refetch"', '"replace"', '"start"']
+  $Remedy: [ '"refetch"', '"replace"', '"start"' ]
   $Replica:
     actorId: number
-    lag: ["null", number]
+    lag: [ "null", number ]
     leader: boolean
     voter: boolean
   $Replica_2:
@@ -2577,19 +2479,10 @@ types:
     backupDirectory: string
     client:
       {
-        restoreLog:
-          {
-            ():
-              {
-                arg0: string,
-                arg1: $LogCopy,
-                arg2?: $RestoreLogOptions,
-                returns: { Promise<0>: { incarnation: string } },
-              },
-          },
+        restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
       }
     onProgress?: { (): { arg0: number, returns: void } }
-    point?: [{ counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number }]
+    point?: [ { counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number } ]
     replicas?: number
     stream: string
   $RestoreLogOptions:
@@ -2601,15 +2494,14 @@ types:
     dataDir: string
     disk?: $Disk
     onProgress?: { (): { arg0: number, returns: void } }
-    point?: [{ counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number }]
+    point?: [ { counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number } ]
     segmentBytes?: number
   $RestorePoint:
     - { counter: number, id?: $EventId, kind: '"event"' }
     - { kind: '"time"', utcMs: number }
   $RestoreUseCases:
     (class): "true"
-    restoreLog:
-      { (): { arg0: $Caller, arg1: $CopySource, arg2: AbortSignal, returns: { Promise<0>: $CatalogueEntry } } }
+    restoreLog: { (): { arg0: $Caller, arg1: $CopySource, arg2: AbortSignal, returns: { Promise<0>: $CatalogueEntry } } }
   $Restored:
     clusterId: string
     directory: string
@@ -2633,15 +2525,15 @@ types:
   $RunningNode:
     actor: number
     address: string
-    httpPort: [number, undefined]
+    httpPort: [ number, undefined ]
     renewCertificates: { (): { returns: void } }
     service: $Service
     stop: { (): { arg0: string, returns: { Promise<0>: void } } }
     stopped: { Promise<0>: { error?: unknown } }
-    streams: [internal, undefined]
+    streams: [ internal, undefined ]
   $SchemaIssue:
     message: string
-    path?: { Array<0>: [number, string, symbol, { key: $PropertyKey }] }
+    path?: { Array<0>: [ number, string, symbol, { key: $PropertyKey } ] }
   $Seat:
     actor: number
     instance: string
@@ -2664,30 +2556,30 @@ types:
     eventDataBytes: number
     heartbeatIntervalMs: number
     host: string
-    httpPort: [number, undefined]
+    httpPort: [ number, undefined ]
     insecure: boolean
     logDestination: $LogDestination
     logLevels: $LogLevels
     maxTokenAgeMs: number
     measuredStreams: number
     metricsPublic: boolean
-    minFreeBytes: [number, undefined]
-    ownCertificate: [internal, undefined]
+    minFreeBytes: [ number, undefined ]
+    ownCertificate: [ internal, undefined ]
     peerAddresses: { Array<0>: string }
     port: number
     rateLimits: { Array<0>: $RateLimit }
-    replaceAfterMs: [number, undefined]
+    replaceAfterMs: [ number, undefined ]
     retention: $StreamSettings_2
     segmentBytes: number
-    statusLog: [string, undefined]
+    statusLog: [ string, undefined ]
     warnings: { Array<0>: string }
-    watchdogTimeoutMs: [number, undefined]
+    watchdogTimeoutMs: [ number, undefined ]
     webhookNetworks: { Array<0>: $Network }
   $ServerOption:
     argument?: string
     default?: string
     defaultInWords?: string
-    group: ['"Cluster"', '"Logs"', '"Network"', '"Settings"', '"Storage"']
+    group: [ '"Cluster"', '"Logs"', '"Network"', '"Settings"', '"Storage"' ]
     repeatable?: "true"
     short?: string
     summary: string
@@ -2717,8 +2609,8 @@ types:
     promised?: { Array<0>: $Member }
     stampedBoot?: number
   $Sink:
-    send: { (): { arg0: generic, returns: [undefined, { Promise<0>: void }] } }
-    whenOpen?: { (): { returns: [undefined, { Promise<0>: void }] } }
+    send: { (): { arg0: generic, returns: [ undefined, { Promise<0>: void } ] } }
+    whenOpen?: { (): { returns: [ undefined, { Promise<0>: void } ] } }
   $StandardSchema:
     ~standard:
       {
@@ -2730,14 +2622,14 @@ types:
                 arg0: unknown,
                 returns:
                   [
-                    { Promise<0>: [{ issues: { Array<0>: $SchemaIssue } }, { issues?: undefined, value: generic }] },
+                    { Promise<0>: [ { issues: { Array<0>: $SchemaIssue } }, { issues?: undefined, value: generic } ] },
                     { issues: { Array<0>: $SchemaIssue } },
-                    { issues?: undefined, value: generic },
-                  ],
-              },
+                    { issues?: undefined, value: generic }
+                  ]
+              }
           },
         vendor: string,
-        version: "1",
+        version: "1"
       }
   $StatusEvent:
     data: { "[key]": unknown }
@@ -2764,17 +2656,17 @@ types:
     validation?: { deadLetters?: boolean, schemas?: { Array<0>: $EventSchema_2 }, writer?: string }
   $StreamChanges:
     deadLetters?: boolean
-    maxAgeMs?: ["null", number]
-    maxBytes?: ["null", number]
-    maxEvents?: ["null", number]
-    schemas?: { "[key]": ["null", boolean, { "[key]": unknown }] }
-    writer?: ["null", string]
+    maxAgeMs?: [ "null", number ]
+    maxBytes?: [ "null", number ]
+    maxEvents?: [ "null", number ]
+    schemas?: { "[key]": [ "null", boolean, { "[key]": unknown } ] }
+    writer?: [ "null", string ]
   $StreamInfo:
     beginIndex: number
     events: number
-    firstId: ["null", string]
+    firstId: [ "null", string ]
     incarnation: string
-    lastId: ["null", string]
+    lastId: [ "null", string ]
     name: string
     nextCounter: number
     replicas: { Array<0>: $Replica }
@@ -2783,16 +2675,16 @@ types:
   $StreamInfo_2:
     beginIndex: number
     events: number
-    firstId: [$EventId, undefined]
+    firstId: [ $EventId, undefined ]
     incarnation: string
-    lastId: [$EventId, undefined]
+    lastId: [ $EventId, undefined ]
     logTimeMs: number
     name: string
     nextCounter: number
     replicas: { Array<0>: $Replica_2 }
     settings: $StreamSettings_2
     storedBytes: number
-    validation: [$Validation, undefined]
+    validation: [ $Validation, undefined ]
   $StreamMove:
     formerLeader: number
     from: { Array<0>: number }
@@ -2809,11 +2701,11 @@ types:
     stream: string
   $StreamSettings:
     deadLetters: boolean
-    maxAgeMs: ["null", number]
-    maxBytes: ["null", number]
-    maxEvents: ["null", number]
+    maxAgeMs: [ "null", number ]
+    maxBytes: [ "null", number ]
+    maxEvents: [ "null", number ]
     schemas: { "[key]": $EventSchema }
-    writer: ["null", string]
+    writer: [ "null", string ]
   $StreamSettings_2:
     maxAgeMs?: number
     maxBytes?: number
@@ -2839,8 +2731,8 @@ types:
             arg0: $Caller,
             arg1: $NamespacesRequest,
             arg2: AbortSignal,
-            returns: { AsyncGenerator<0>: { Array<0>: $NamespaceSummary_2 } },
-          },
+            returns: { AsyncGenerator<0>: { Array<0>: $NamespaceSummary_2 } }
+          }
       }
     show: { (): { arg0: $Caller, arg1: $StreamName, arg2?: AbortSignal, returns: { Promise<0>: $StreamInfo_2 } } }
   $SubmittedBatch:
@@ -2863,7 +2755,7 @@ types:
     directory: string
     lostStreams: { Array<0>: $LostStream }
     others: { Array<0>: { actorId: number, address: string } }
-    streams: [undefined, { Array<0>: $SurvivingStream }]
+    streams: [ undefined, { Array<0>: $SurvivingStream } ]
   $SurvivorOptions:
     actor: number
     dataDir: string
@@ -2904,9 +2796,9 @@ types:
     depth: number
     id: string
     namespace: string
-    parentId: [string, undefined]
+    parentId: [ string, undefined ]
     timestamp: Date
-    type: [string, undefined]
+    type: [ string, undefined ]
   $TracedEvent_2:
     depth: number
     id: $EventId
@@ -2923,8 +2815,8 @@ types:
             arg0: generic,
             arg1: generic,
             arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
-            returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic },
-          },
+            returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic }
+          }
       }
     append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: generic } } }
@@ -2938,19 +2830,19 @@ types:
                 ackTimeoutMs?: number,
                 backoffMaxMs?: number,
                 backoffMs?: number,
-                exclude?: [string, { Array<0>: string }],
-                glob?: [generic, { Array<0>: generic }],
+                exclude?: [ string, { Array<0>: string } ],
+                glob?: [ generic, { Array<0>: generic } ],
                 ignoreCase?: boolean,
                 maxDeliveries?: number,
                 maxInFlight?: number,
                 maxInFlightPerMember?: number,
-                order?: ['"all"', '"namespace"', '"none"'],
-                start?: ['"beginning"', '"end"', { after: string }, { since: [Date, number] }],
-                type?: [string, { Array<0>: string }],
-                where?: [string, { Array<0>: string }],
+                order?: [ '"all"', '"namespace"', '"none"' ],
+                start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ],
+                type?: [ string, { Array<0>: string } ],
+                where?: [ string, { Array<0>: string } ]
               },
-            returns: { (of): $ConsumerGroup, <0>: generic, <1>: generic },
-          },
+            returns: { (of): $ConsumerGroup, <0>: generic, <1>: generic }
+          }
       }
     produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
     publish: { (): { arg0: { Array<0>: generic }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
@@ -2962,12 +2854,12 @@ types:
               {
                 backwards?: boolean,
                 channel?: string,
-                consistency?: ['"confirmed"', '"local"'],
+                consistency?: [ '"confirmed"', '"local"' ],
                 endAt?: string,
                 endBefore?: string,
-                exclude?: [string, { Array<0>: string }],
+                exclude?: [ string, { Array<0>: string } ],
                 fromNow?: boolean,
-                glob?: [generic, { Array<0>: generic }],
+                glob?: [ generic, { Array<0>: generic } ],
                 ignoreCase?: boolean,
                 last?: number,
                 limit?: number,
@@ -2977,16 +2869,16 @@ types:
                 onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
-                since?: [Date, number],
+                since?: [ Date, number ],
                 startAfter?: string,
                 startAt?: string,
                 tail?: boolean,
-                type?: [string, { Array<0>: string }],
-                until?: [Date, number],
-                where?: [string, { Array<0>: string }],
+                type?: [ string, { Array<0>: string } ],
+                until?: [ Date, number ],
+                where?: [ string, { Array<0>: string } ]
               },
-            returns: { (of): $TypedEvents, <0>: generic },
-          },
+            returns: { (of): $TypedEvents, <0>: generic }
+          }
       }
   $TypedEvent:
     data: generic
@@ -2994,24 +2886,22 @@ types:
     metadata: { Map<0>: string, Map<1>: string }
     namespace: generic
     params: {}
-    parentId: [string, undefined]
+    parentId: [ string, undefined ]
     template: generic
     timestamp: Date
-    type: [string, undefined]
+    type: [ string, undefined ]
   $TypedEvents:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: $TypedEvents } }
-    next:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic }] } } }
-    return:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic }] } } }
+    next: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic } ] } } }
+    return: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic } ] } } }
   $UncheckedPermission:
     actions: { Array<0>: string }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
   $UnparkOptions:
     dryRun?: boolean
-    glob?: [string, { Array<0>: string }]
+    glob?: [ string, { Array<0>: string } ]
     limit?: number
     signal?: AbortSignal
   $UnparkRequest:
@@ -3049,10 +2939,7 @@ types:
     lowest: number
   $Webhook:
     (class): "true"
-    attempts:
-      {
-        (): { arg0?: { limit?: number, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $WebhookAttempt } } },
-      }
+    attempts: { (): { arg0?: { limit?: number, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $WebhookAttempt } } } }
     create:
       {
         ():
@@ -3067,7 +2954,7 @@ types:
                     backoffMaxMs: number,
                     backoffMs: number,
                     exclude: { Array<0>: string },
-                    format: ['"cloudevents"', '"json"'],
+                    format: [ '"cloudevents"', '"json"' ],
                     glob: { Array<0>: string },
                     ignoreCase: boolean,
                     inFlight: number,
@@ -3076,8 +2963,8 @@ types:
                     maxPerMinute: number,
                     maxRedirects: number,
                     name: string,
-                    onUndeliverable: ['"park"', '"pause"'],
-                    order: ['"all"', '"namespace"', '"none"'],
+                    onUndeliverable: [ '"park"', '"pause"' ],
+                    order: [ '"all"', '"namespace"', '"none"' ],
                     parked: number,
                     pausedFor: string,
                     redelivered: number,
@@ -3086,10 +2973,10 @@ types:
                     timeoutMs: number,
                     type: { Array<0>: string },
                     url: string,
-                    where: { Array<0>: string },
-                  },
-              },
-          },
+                    where: { Array<0>: string }
+                  }
+              }
+          }
       }
     delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $WebhookInfo } } }
@@ -3118,19 +3005,19 @@ types:
   $WebhookChanges:
     backoffMaxMs?: number
     backoffMs?: number
-    exclude?: [string, { Array<0>: string }]
-    format?: ['"cloudevents"', '"json"']
-    glob?: [string, { Array<0>: string }]
+    exclude?: [ string, { Array<0>: string } ]
+    format?: [ '"cloudevents"', '"json"' ]
+    glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
     maxDeliveries?: number
     maxPerMinute?: number
     maxRedirects?: number
-    onUndeliverable?: ['"park"', '"pause"']
-    order?: ['"all"', '"namespace"', '"none"']
+    onUndeliverable?: [ '"park"', '"pause"' ]
+    order?: [ '"all"', '"namespace"', '"none"' ]
     timeoutMs?: number
-    type?: [string, { Array<0>: string }]
+    type?: [ string, { Array<0>: string } ]
     url?: string
-    where?: [string, { Array<0>: string }]
+    where?: [ string, { Array<0>: string } ]
   $WebhookChanges_2:
     name: string
     settings: $WebhookSettings
@@ -3140,7 +3027,7 @@ types:
     backoffMaxMs: number
     backoffMs: number
     exclude: { Array<0>: string }
-    format: ['"cloudevents"', '"json"']
+    format: [ '"cloudevents"', '"json"' ]
     glob: { Array<0>: string }
     ignoreCase: boolean
     inFlight: number
@@ -3149,8 +3036,8 @@ types:
     maxPerMinute: number
     maxRedirects: number
     name: string
-    onUndeliverable: ['"park"', '"pause"']
-    order: ['"all"', '"namespace"', '"none"']
+    onUndeliverable: [ '"park"', '"pause"' ]
+    order: [ '"all"', '"namespace"', '"none"' ]
     parked: number
     pausedFor: string
     redelivered: number
@@ -3161,7 +3048,7 @@ types:
     where: { Array<0>: string }
   $WebhookInfo_2:
     acknowledged: number
-    format: ['"cloudevents"', '"json"']
+    format: [ '"cloudevents"', '"json"' ]
     generation: number
     inFlight: number
     lag: number
@@ -3169,7 +3056,7 @@ types:
     maxRedirects: number
     members: { Array<0>: { address: string, inFlight: number } }
     name: string
-    onUndeliverable: ['"park"', '"pause"']
+    onUndeliverable: [ '"park"', '"pause"' ]
     parked: number
     pausedFor: string
     position: number
@@ -3181,31 +3068,31 @@ types:
   $WebhookOptions:
     backoffMaxMs?: number
     backoffMs?: number
-    exclude?: [string, { Array<0>: string }]
-    format?: ['"cloudevents"', '"json"']
-    glob?: [string, { Array<0>: string }]
+    exclude?: [ string, { Array<0>: string } ]
+    format?: [ '"cloudevents"', '"json"' ]
+    glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
     maxDeliveries?: number
     maxPerMinute?: number
     maxRedirects?: number
-    onUndeliverable?: ['"park"', '"pause"']
-    order?: ['"all"', '"namespace"', '"none"']
+    onUndeliverable?: [ '"park"', '"pause"' ]
+    order?: [ '"all"', '"namespace"', '"none"' ]
     secret?: string
-    start?: ['"beginning"', '"end"', { after: string }, { since: [Date, number] }]
+    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ]
     timeoutMs?: number
-    type?: [string, { Array<0>: string }]
+    type?: [ string, { Array<0>: string } ]
     url: string
-    where?: [string, { Array<0>: string }]
+    where?: [ string, { Array<0>: string } ]
   $WebhookSettings:
     backoffMaxMs?: number
     backoffMs?: number
     filter?: $FilterTerms
-    format?: ['"cloudevents"', '"json"']
+    format?: [ '"cloudevents"', '"json"' ]
     maxDeliveries?: number
     maxPerMinute?: number
     maxRedirects?: number
-    onUndeliverable?: ['"park"', '"pause"']
-    order?: ['"all"', '"namespace"', '"none"']
+    onUndeliverable?: [ '"park"', '"pause"' ]
+    order?: [ '"all"', '"namespace"', '"none"' ]
     timeoutMs?: number
     url?: string
   $WebhookUseCases:
@@ -3217,13 +3104,11 @@ types:
             arg0: $Caller,
             arg1: $AttemptsRequest,
             arg2?: AbortSignal,
-            returns: { Promise<0>: { Array<0>: $WebhookAttempt_2 } },
-          },
+            returns: { Promise<0>: { Array<0>: $WebhookAttempt_2 } }
+          }
       }
-    change:
-      { (): { arg0: $Caller, arg1: $WebhookChanges_2, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
-    create:
-      { (): { arg0: $Caller, arg1: $NewWebhook, arg2?: AbortSignal, returns: { Promise<0>: $WebhookWithSecret } } }
+    change: { (): { arg0: $Caller, arg1: $WebhookChanges_2, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
+    create: { (): { arg0: $Caller, arg1: $NewWebhook, arg2?: AbortSignal, returns: { Promise<0>: $WebhookWithSecret } } }
     delete: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list:
       {
@@ -3232,13 +3117,12 @@ types:
             arg0: $Caller,
             arg1: { stream: string },
             arg2?: AbortSignal,
-            returns: { Promise<0>: { Array<0>: $WebhookInfo_2 } },
-          },
+            returns: { Promise<0>: { Array<0>: $WebhookInfo_2 } }
+          }
       }
     pause: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
     resume: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
-    rotateSecret:
-      { (): { arg0: $Caller, arg1: $SecretRotation, arg2?: AbortSignal, returns: { Promise<0>: $WebhookWithSecret } } }
+    rotateSecret: { (): { arg0: $Caller, arg1: $SecretRotation, arg2?: AbortSignal, returns: { Promise<0>: $WebhookWithSecret } } }
     show: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
     test: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $WebhookAttempt_2 } } }
   $WebhookWithSecret:
