@@ -34,8 +34,12 @@ const VARIANTS = {
   'heavy-writes': { about: 'loads while another client appends at full speed', hasWriter: true, works: ['load'] },
 };
 
+/** Payloads are slices of this text, because generating each one would slow down the fill. */
+const NOISE = randomBytes(16 * 1024 * 1024).toString('base64url');
+
 function eventOf(aggregate, bytes) {
-  const note = randomBytes(Math.floor((bytes - 22) * 0.75)).toString('base64url');
+  const start = randomInt(NOISE.length - bytes);
+  const note = NOISE.slice(start, start + bytes - '{"amount":1,"note":""}'.length);
   return { namespace: `${aggregate}/deposited`, data: { amount: 1, note } };
 }
 
