@@ -35,7 +35,9 @@ export async function* descendantsOf(
       next > log.begin.index ? await addIndexed(descent, span, { tree, log }, turns) : undefined,
     );
     // The index forgets removed records silently. The log reports them.
-    const last = indexed !== undefined && next > log.begin.index ? indexed : await addRead(descent, span, log, turns);
+    const isAnswered = indexed !== undefined && next > log.begin.index;
+    if (!isAnswered) descent.rollBack();
+    const last = isAnswered ? indexed : await addRead(descent, span, log, turns);
     const { events, isWhole } = descent.take();
     if (events.length > 0) yield events;
     if (isWhole) next = advanced(next, logIndex(last + 1), 'tracing an event');
@@ -50,17 +52,24 @@ async function addIndexed(
   { tree, log }: { readonly tree: IndexTree; readonly log: CommittedLog },
   turns: Turns,
 ): Promise<number | undefined> {
+  // This may be the second attempt.
+  descent.rollBack();
   const part = tree.parts.find(({ tail }) => from <= tail.index);
   if (part === undefined) return undefined;
   const span = { from, to: Math.min(to, part.tail.index) };
-  for await (const posting of childPostings(part, descent, span)) {
+  // Reading a record or a copy finds the children of every parent that is known by then.
+  const additionsWhenRead = new Map<string, number>();
+  for await (const { parent, posting } of childPostings(part, descent, span)) {
     if (turns.isDue) await turns.next();
-    const { index, count, first, last, length } = posting;
-    if (last < descent.begin || first >= descent.end || (count === 1 && descent.has(first))) continue;
+    const { index, first, last, address, length } = posting;
+    const place = length === 0 ? `record ${index}` : `copy ${address}`;
+    if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(place) ?? -1))
+      continue;
     if (length === 0) await addRead(descent, { from: index, to: index }, log, turns);
     else
       for (const { id, parentId, namespace, type, timestampMs } of await tree.events(posting))
         if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
+    if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(place, descent.additions);
   }
   return span.to;
 }

@@ -21,9 +21,14 @@ export class Descent {
   /** Children with counters from `begin` up to, but not including, `end` are wanted. Adding one may lower `end`. */
   begin: number;
   end = Number.POSITIVE_INFINITY;
+  /** The number of events that were added so far. */
+  additions = 0;
   private readonly maxDepth: number;
   private readonly within: NamespaceFilter | undefined;
-  private readonly known = new Map<number, { readonly actor: number; readonly depth: number }>();
+  private readonly known = new Map<
+    number,
+    { readonly actor: number; readonly depth: number; readonly order: number }
+  >();
   /** Counters of those whose children are sought, ascending. */
   private parents: number[];
   private found: Descendant[] = [];
@@ -34,7 +39,7 @@ export class Descent {
     this.within = within;
     this.begin = root.counter + 1;
     this.maxDepth = maxDepth;
-    this.known.set(root.counter, { actor: root.actor, depth: 0 });
+    this.known.set(root.counter, { actor: root.actor, depth: 0, order: 0 });
     this.parents = [root.counter];
   }
 
@@ -42,8 +47,17 @@ export class Descent {
     return this.parents[firstWhere(this.parents, (counter) => counter >= from)] ?? Number.POSITIVE_INFINITY;
   }
 
-  has(counter: number): boolean {
-    return this.known.has(counter);
+  /** Whether an event was among the first `additions` that were added. */
+  wasKnown(counter: number, additions: number): boolean {
+    return (this.known.get(counter)?.order ?? Number.POSITIVE_INFINITY) <= additions;
+  }
+
+  /** Forgets what was added since the last {@link take}, because the search for it did not finish. */
+  rollBack(): void {
+    if (this.found.length === 0) return;
+    for (const { id } of this.found) this.known.delete(id.counter);
+    this.parents = this.parents.filter((counter) => this.known.has(counter));
+    this.startPage();
   }
 
   wants({ counter }: EventId, parentId: EventId): boolean {
@@ -64,7 +78,7 @@ export class Descent {
     if (this.within?.matches(namespace) === false) return;
     const depth = (this.known.get(parentId.counter)?.depth ?? 0) + 1;
     this.found.push({ ...event, depth });
-    this.known.set(id.counter, { actor: id.actor, depth });
+    this.known.set(id.counter, { actor: id.actor, depth, order: ++this.additions });
     if (depth < this.maxDepth) this.addParent(id.counter);
     this.textLength += namespace.length + type.length;
     if (this.found.length >= 2 * PAGE_EVENTS || this.textLength >= 2 * PAGE_TEXT_LENGTH) this.forgetLater();
@@ -75,10 +89,14 @@ export class Descent {
     const events = this.sorted();
     const isWhole = this.end === Number.POSITIVE_INFINITY;
     if (!isWhole) this.begin = this.end;
+    this.startPage();
+    return { events, isWhole };
+  }
+
+  private startPage(): void {
     this.end = Number.POSITIVE_INFINITY;
     this.found = [];
     this.textLength = 0;
-    return { events, isWhole };
   }
 
   private addParent(counter: number): void {

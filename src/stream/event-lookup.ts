@@ -1,6 +1,6 @@
 import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
 import type { Event, EventId, StoredBatch } from '../event/index.js';
-import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
+import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { actorIn, copyOf, type EventIndex, recordOf } from './event-index/index.js';
 import type { Turns } from './ports.js';
 import { inTurns } from './read-turns.js';
@@ -10,6 +10,11 @@ export interface LocatedEvent {
   readonly id: EventId;
   /** The record that holds it. */
   readonly index: LogIndex;
+}
+
+/** The batch that the last call read from the log, for a caller that gets many events in a row. */
+export interface LastBatch {
+  opened?: { readonly batch: StoredBatch; readonly body: BodyReader };
 }
 
 /** Decoding a cached record with up to this many events is cheaper than an index lookup. */
@@ -35,15 +40,18 @@ export class EventLookup {
     return found;
   }
 
-  async get(sought: Counter, turns: Turns): Promise<Event | undefined> {
+  async get(sought: Counter, turns: Turns, last: LastBatch = {}): Promise<Event | undefined> {
     if (this.isRemoved(sought)) return undefined;
+    const known = eventOf(last, sought);
+    if (known !== undefined) return known;
     const cached = this.cached(sought);
     const indexed =
       cached !== undefined && cached.eventCount <= DECODED_EVENTS ? undefined : await this.fromIndex(sought);
     if (typeof indexed === 'object') return indexed;
     if (cached === undefined || cached.eventCount > DECODED_EVENTS) await turns.reserve?.();
     const batch = batchIn(cached ?? (await this.read(sought, indexed)), sought);
-    return batch && eventIn(batch, await inTurns(turns, openingStoredBatch(batch)), sought - batch.header.baseCounter);
+    if (batch !== undefined) last.opened = { batch, body: await inTurns(turns, openingStoredBatch(batch)) };
+    return eventOf(last, sought);
   }
 
   /** The event's copy, or else the log index of its record. */
@@ -86,4 +94,10 @@ export class EventLookup {
 
 function batchIn(record: LogRecord | undefined, sought: Counter): StoredBatch | undefined {
   return record && batchesOf(record).find(({ header }) => sought < header.baseCounter + header.count);
+}
+
+function eventOf({ opened }: LastBatch, sought: Counter): Event | undefined {
+  if (opened === undefined) return undefined;
+  const position = sought - opened.batch.header.baseCounter;
+  return position >= 0 && position < opened.body.count ? eventIn(opened.batch, opened.body, position) : undefined;
 }

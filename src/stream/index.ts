@@ -7,7 +7,7 @@ export { selected } from './consumers/selected.js';
 export type { Ancestor } from './descendants.js';
 export type { Descendant } from './descent.js';
 export type { Search } from './event-index/index.js';
-export type { LocatedEvent } from './event-lookup.js';
+export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Heard, Listener, NonDurableBatch } from './listeners.js';
 export * from './ports.js';
 export { inTurns, ReadTurns } from './read-turns.js';

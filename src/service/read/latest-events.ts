@@ -1,6 +1,7 @@
 import { counter, LIMITS } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { inTurns, notOvertaken, type Stream } from '../../stream/index.js';
+import { inTurns, type LastBatch, notOvertaken, type Stream } from '../../stream/index.js';
+import { removed } from './read-position.js';
 import type { ReadRange } from './read-range.js';
 import type { Reader } from './reading.js';
 
@@ -16,24 +17,38 @@ export class LatestEvents {
   private readonly range: ReadRange;
   private readonly reader: Reader;
   private readonly backwards: boolean;
+  /** A backward read ends at removed events, and a tail receives every event that replaced one. */
+  private readonly maySkip: boolean;
+  private hasStarted = false;
   /** The counters to read next, in reverse order. */
   private counters: number[] = [];
   /** The counters that no listing has covered yet. */
   private unlisted: CounterBounds | undefined;
 
   /** `bounds` only drops results; `range` decides which event of a namespace is the newest. */
-  constructor(stream: Stream, range: ReadRange, reader: Reader, order: { bounds: CounterBounds; backwards: boolean }) {
+  constructor(
+    stream: Stream,
+    range: ReadRange,
+    reader: Reader,
+    order: { bounds: CounterBounds; backwards: boolean; tail?: boolean },
+  ) {
     this.stream = stream;
     this.range = range;
     this.reader = reader;
     this.backwards = order.backwards;
+    this.maySkip = order.backwards || order.tail === true;
     this.unlisted = order.bounds;
   }
 
   /** Call before each {@link take}, while the reader holds no memory: it may wait for other listings. */
   async hasMore(): Promise<boolean> {
     const { unlisted } = this;
-    if (this.counters.length === 0 && unlisted !== undefined) await this.reader.withListing(() => this.list(unlisted));
+    if (this.counters.length === 0 && unlisted !== undefined) {
+      // A short listing from the index does not wait for one of the node's slots.
+      const isShort = this.stream.index.isUsable && (await this.list(unlisted, LIMITS.listedNamespaces));
+      if (!isShort) await this.reader.withListing(async () => void (await this.list(unlisted)));
+      if (unlisted.afterCounter + 1 < this.stream.first.firstCounter) await this.refuseGap();
+    }
     return this.counters.length > 0;
   }
 
@@ -42,11 +57,14 @@ export class LatestEvents {
     const { stream, reader } = this;
     const { condition } = this.range.filter;
     const events: Event[] = [];
+    const lastBatch: LastBatch = {};
     for (let bytes = 0; bytes < LIMITS.readResponseBytes && events.length < limit; ) {
       const next = this.counters.pop();
       if (next === undefined) break;
       if (reader.isDue) await reader.next();
-      const event = await notOvertaken(stream.group, () => stream.events.get(counter(next), reader));
+      const event = await notOvertaken(stream.group, () => stream.events.get(counter(next), reader, lastBatch));
+      if (event === undefined) await this.refuseGap();
+      else this.hasStarted = true;
       if (event === undefined || (condition !== undefined && !(await inTurns(reader, condition(event))))) continue;
       // The data may be a view of a whole record.
       events.push({ ...event, data: Buffer.from(event.data) });
@@ -60,9 +78,19 @@ export class LatestEvents {
     this.counters.push(...counters.toReversed());
   }
 
-  private async list({ afterCounter, beforeCounter }: CounterBounds): Promise<void> {
+  /** Retention has removed events. After the first result, skipping them would leave a silent gap. */
+  private async refuseGap(): Promise<void> {
+    if (this.hasStarted && !this.maySkip) throw await removed(this.stream, 'the next event');
+  }
+
+  /** Returns false, and changes nothing, if there are more than `namesMax` namespaces. */
+  private async list(
+    { afterCounter, beforeCounter }: CounterBounds,
+    namesMax = Number.POSITIVE_INFINITY,
+  ): Promise<boolean> {
     const { stream, range, reader, backwards } = this;
     let counters: number[] = [];
+    let names = 0;
     let isComplete = true;
     const trim = (): void => {
       const sorted = Float64Array.from(counters).sort();
@@ -70,6 +98,7 @@ export class LatestEvents {
       counters = Array.from((backwards ? sorted : sorted.reverse()).subarray(-LIMITS.latestCounters));
     };
     for await (const { last } of stream.namespaces({ namespaces: range.filter.namespaces, after: '', range }, reader)) {
+      if (++names > namesMax) return false;
       if (last.counter <= afterCounter || last.counter >= beforeCounter) continue;
       if (counters.push(last.counter) === 2 * LIMITS.latestCounters) trim();
     }
@@ -78,6 +107,7 @@ export class LatestEvents {
     const rest = backwards ? { afterCounter, beforeCounter: farthest } : { afterCounter: farthest, beforeCounter };
     this.counters = counters;
     this.unlisted = isComplete ? undefined : rest;
+    return true;
   }
 }
 

@@ -210,11 +210,11 @@ export class ReadSession {
 
   private async latestIn(range: ReadRange, before: EventBound | undefined): Promise<LatestEvents> {
     const { stream, reader } = this;
-    const { last: count, backwards } = this.plan;
+    const { last: count, backwards, tail } = this.plan;
     const { beforeCounter } = before === undefined ? range : await endPosition(stream, before);
     let bounds = { afterCounter: range.afterCounter, beforeCounter };
     if (count < Number.POSITIVE_INFINITY) bounds = await lastOfLatest(stream, range, reader, { bounds, count });
-    return new LatestEvents(stream, range, reader, { bounds, backwards });
+    return new LatestEvents(stream, range, reader, { bounds, backwards, tail });
   }
 
   private async sendLatest(latest: LatestEvents): Promise<void> {

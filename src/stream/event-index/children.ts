@@ -16,7 +16,7 @@ export async function* childPostings(
   part: IndexPart,
   parents: Parents,
   span: Span,
-): AsyncGenerator<Posting, void, undefined> {
+): AsyncGenerator<{ readonly parent: number; readonly posting: Posting }, void, undefined> {
   const cursor = part.cursor();
   for (let parent = parents.nextParent(0); parent < Number.POSITIVE_INFINITY; ) {
     const key = counterKey(KEY_KINDS.parent, parent);
@@ -30,7 +30,7 @@ export async function* childPostings(
         false,
         (each) => each.first < parents.end && page.push(each) < PAGE_POSTINGS,
       );
-      yield* page;
+      for (const posting of page) yield { parent, posting };
       const last = page[PAGE_POSTINGS - 1];
       if (last === undefined) break;
       from = last.index + 1;

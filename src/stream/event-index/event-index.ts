@@ -57,6 +57,7 @@ export class EventIndex implements BudgetUser {
   private debtBytes: number;
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
+  private rebuilds = 0;
   private usedMs = 0;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
   private reportedMs: number | undefined;
@@ -75,6 +76,11 @@ export class EventIndex implements BudgetUser {
     return this.tree !== undefined;
   }
 
+  /** Whether queries can expect to scan little or nothing. */
+  get isUsable(): boolean {
+    return !this.isPaused && !this.tasks.has('discard') && !this.isFarBehind;
+  }
+
   /** The number of applied events that an open index does not cover yet. */
   get lagEvents(): number {
     if (this.tree === undefined) return 0;
@@ -84,8 +90,8 @@ export class EventIndex implements BudgetUser {
 
   /** Whether writes outpace the index, so that new ones must {@link throttle}. */
   get isOverloaded(): boolean {
-    const isBehind = this.debtBytes > LIMITS.indexDebtBytes || (this.tree?.runs.length ?? 0) > LIMITS.indexRuns;
-    return isBehind && !this.isPaused;
+    const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
+    return (awaitsMerges || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
   }
 
   /** Delays one write. The delay is limited, so a stuck index cannot block writes. */
@@ -144,6 +150,7 @@ export class EventIndex implements BudgetUser {
   }
 
   tick(): void {
+    if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.merging?.abort();
     this.proceed();
     this.reportProgress();
     const { tree } = this;
@@ -206,12 +213,7 @@ export class EventIndex implements BudgetUser {
       tree.freeze();
     }
     if (tree?.frozen !== undefined) void this.start('flush', () => budget.flushes.run(() => tree.flush()));
-    if (tree !== undefined && due.compact && !tasks.has('compact')) {
-      due.compact = false;
-      this.merging = new AbortController();
-      const { signal } = this.merging;
-      void this.start('compact', () => tree.compact(log.begin.index, signal));
-    }
+    if (tree !== undefined && due.compact) void this.start('compact', () => this.compact(tree));
     if (this.isBehind && this.canUpdate) void this.update();
   }
 
@@ -272,11 +274,26 @@ export class EventIndex implements BudgetUser {
     }
   }
 
+  /** A failed merge does not pause indexing. The next flush starts another attempt. */
+  private async compact(tree: IndexTree): Promise<void> {
+    this.due.compact = false;
+    this.merging = new AbortController();
+    const { signal } = this.merging;
+    try {
+      await tree.compact(this.log.begin.index, signal);
+    } catch (error) {
+      if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
+      if (!signal.aborted) this.options.observer?.paused(error.message);
+    }
+  }
+
   private fail(error: unknown): void {
-    const { observer, onFatal } = this.options;
+    const { clock, observer, onFatal } = this.options;
     if (this.isStopped || this.tasks.has('discard')) return;
     if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
+      // A failing disk may corrupt every rebuild.
+      this.pausedUntilMs = clock.nowMs() + Math.min(REBUILD_PAUSE_MS_MAX, this.rebuilds++ * LIMITS.indexRetryMs);
       this.discard();
     } else if (error instanceof IndexFault || error instanceof FlotillaError) {
       const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
@@ -291,7 +308,6 @@ export class EventIndex implements BudgetUser {
     const { clock, observer } = this.options;
     if (clock.nowMs() > this.pausedUntilMs + LIMITS.indexIdleMs) observer?.paused(message);
     this.pausedUntilMs = clock.nowMs() + LIMITS.indexRetryMs;
-    this.due.compact = true;
   }
 
   /** Deletes the index, which is then built again from the log. */
@@ -327,3 +343,4 @@ export class EventIndex implements BudgetUser {
 
 const THROTTLE_STEP_MS = 5;
 const PROGRESS_MS = 10_000;
+const REBUILD_PAUSE_MS_MAX = 60_000;

@@ -7,7 +7,8 @@ export interface IndexOutput {
 export interface IndexFolder {
   /** The size of a log segment. Index files scale with it, so that retention frees both at a similar rate. */
   readonly segmentBytes: number;
-  hasSpaceFor(bytes: number): boolean;
+  /** Whether the disk stays above its minimum of free space after this many more bytes. */
+  readonly hasSpaceFor: (bytes: number) => boolean;
   list(): Promise<string[]>;
   /** Reads exactly `bytes` bytes. */
   read(name: string, position: number, bytes: number): Promise<Uint8Array>;

@@ -125,7 +125,7 @@ export class IndexTree {
     const expired = this.runs.filter(({ tail }) => tail.index <= removedThrough);
     this.runs = this.runs.slice(expired.length);
     await this.remove(expired, this.copies.expire(removedThrough, this.runs.length === 0 && !this.frozen));
-    while (!signal.aborted && runsToMerge(this.runs, removedThrough).length > 0)
+    while (!signal.aborted && runsToMerge(this.runs, removedThrough, this.options.folder.hasSpaceFor).length > 0)
       await this.options.budget.merges.run(() => this.merge(removedThrough, signal));
   }
 
@@ -137,7 +137,7 @@ export class IndexTree {
 
   private async merge(removedThrough: number, signal: AbortSignal): Promise<void> {
     const { folder, budget } = this.options;
-    const inputs = runsToMerge(this.runs, removedThrough);
+    const inputs = runsToMerge(this.runs, removedThrough, this.options.folder.hasSpaceFor);
     const [oldest, newest] = [inputs.at(0), inputs.at(-1)];
     if (oldest === undefined || newest === undefined || signal.aborted) return;
     const job = { inputs: inputs.map(({ name }) => name), output: MERGE_FILE, removedThrough };

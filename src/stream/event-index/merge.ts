@@ -10,16 +10,19 @@ const INPUTS_MAX = 16;
 /** A run is merged with the newer runs when they are this many times its size, which keeps the count logarithmic. */
 const SIZE_RATIO = 2.5;
 
-/** Chooses the consecutive runs to merge next, if any. */
-export function runsToMerge(all: readonly Run[], removedThrough: number): Run[] {
+/** Chooses the consecutive runs to merge next, if any. `fits` tells whether the disk has space for the output. */
+export function runsToMerge(all: readonly Run[], removedThrough: number, fits: (bytes: number) => boolean): Run[] {
   const runs = all.filter(({ tail }) => tail.index > removedThrough);
   let newerBytes = bytesOf(runs);
   for (const [at, run] of runs.slice(0, 1 - INPUTS_MIN).entries()) {
     newerBytes -= run.header.bytes;
-    if (newerBytes >= SIZE_RATIO * run.header.bytes) return runs.slice(at, at + INPUTS_MAX);
+    const inputs = runs.slice(at, at + INPUTS_MAX);
+    if (newerBytes >= SIZE_RATIO * run.header.bytes && fits(bytesOf(inputs))) return inputs;
   }
   // Rewriting a run that has mostly expired frees the space of its expired keys.
-  return runs.slice(0, 1).filter(({ after, tail }) => removedThrough > (after + tail.index) / 2);
+  return runs
+    .slice(0, 1)
+    .filter(({ after, tail, header }) => removedThrough > (after + tail.index) / 2 && fits(header.bytes));
 }
 
 export function bytesOf(runs: readonly Run[]): number {

@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileGlob, type NewEvent } from '../../../src/event/index.js';
-import { UNDIVIDED } from '../../../src/stream/index.js';
+import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
+import { IndexFault } from '../../../src/stream/event-index/index.js';
+import { type Stream, UNDIVIDED } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { fateOf } from '../../support/fakes/group-parts.js';
@@ -16,8 +18,8 @@ const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at % ACCOUN
 const FIRST_ACCOUNT = [2, 2002, 4002, 6002, 8002];
 
 /** One node with 10,000 events in 100 records, none of them cached. */
-async function filled(eventAt = deposit) {
-  const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 64 * 1024 });
+async function filled(eventAt = deposit, segmentBytes = 64 * 1024) {
+  const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
   await cluster.elect(1);
   const stream = cluster.stream(1);
   for (let first = 0; first < 10_000; first += 100) {
@@ -151,4 +153,58 @@ test('the memory tables of many streams share one budget', async (t) => {
       assert.ok(stream['options'].budget.index['tableBytes'] <= 400_000);
     }
   }
+});
+
+const idOf = (place: number) => ({ counter: counter(place), actor: actorId(1) });
+
+async function traceOfFirst(stream: Stream) {
+  const root = (await stream.events.locate(counter(1))) ?? assert.fail();
+  const counters = [];
+  for await (const page of stream.descendants({ ...root, maxDepth: 100 }, stream.group.commitIndex))
+    counters.push(...page.map(({ id }) => id.counter));
+  return counters;
+}
+
+test('a trace stays complete and in order if it meets a corrupt copy halfway', async () => {
+  const parentOf = (place: number) => (place === 2 || place > 3500 ? idOf(1) : place === 3000 ? idOf(2) : undefined);
+  const event = (at: number) => ({ namespace: `/a/${at + 1}`, data: Buffer.alloc(500), parentId: parentOf(at + 1) });
+  const { cluster, stream, files } = await filled(event, 64 * 1024 * 1024);
+  await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  const { content } = files.files.get('0-0.events') ?? assert.fail();
+  content[content.indexOf('/a/3000') + 50] = 1;
+  assert.deepEqual(await traceOfFirst(stream), [2, 3000, ...Array.from({ length: 6500 }, (_, at) => 3501 + at)]);
+});
+
+test('a trace does not read a record again for each parent', async () => {
+  const { stream, storage } = await filled((at) => ({ ...deposit(at), parentId: idOf((at + 1) >> 1 || 1) }));
+  storage.readRequests = 0;
+  assert.equal((await traceOfFirst(stream)).length, 9999);
+  assert.ok(storage.readRequests < 300, `${storage.readRequests} reads of 100 records`);
+});
+
+test('indexing continues while merges fail', async (t) => {
+  const write = StoredIndexFolder.prototype.write;
+  t.mock.method(
+    StoredIndexFolder.prototype,
+    'write',
+    function (this: StoredIndexFolder, ...args: Parameters<typeof write>) {
+      return args[0] === 'merge.tmp'
+        ? Promise.reject(new IndexFault('unavailable', 'refused'))
+        : write.apply(this, args);
+    },
+  );
+  const { stream, files } = await filled();
+  assert.equal(stream.index.lagEvents, 0);
+  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.keys')).length > 10);
+});
+
+test('a latest read that retention overtakes reports the gap', async () => {
+  const { cluster, stream } = await filled((at) => ({ namespace: `/a/${at}`, data }));
+  let parts = 0;
+  const retain = async () => {
+    fateOf(stream.changeSettings({ maxEvents: 1000 }));
+    await cluster.advanceUntil('events are removed', 20_000, () => stream.first.firstCounter > 9000);
+  };
+  const reading = readWith(stream, { latest: true }, [], () => (++parts === 2 ? retain() : undefined));
+  await assert.rejects(reading, { code: 'POSITION_REMOVED' });
 });
