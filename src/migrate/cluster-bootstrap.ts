@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
-import { type ClusterState, UNPINNED } from '../machine/cluster/index.js';
+import { UNPINNED } from '../machine/cluster/index.js';
 import { LEGACY_RULES_END } from '../machine/stream/index.js';
 import { MigratedKeys } from '../peer/index.js';
 import type { Logger } from '../raft-group/index.js';
@@ -16,8 +16,6 @@ const RETRY_MS = 50;
 export interface ClusterBootstrapOptions {
   readonly directory: NodeDirectory;
   readonly clusterId: string;
-  /** The cluster state on disk. */
-  readonly stored: ClusterState;
   /** Instances that the log of the default stream has removed. */
   readonly removed: readonly string[];
   readonly logger: Logger;
@@ -41,7 +39,7 @@ export class ClusterBootstrap {
   private isStopped = false;
 
   constructor(options: ClusterBootstrapOptions) {
-    const { directory, stored, removed, onFatal } = options;
+    const { directory, removed, onFatal } = options;
     const { migration, instance, secret } = directory.identity;
     const isMigrated = migration !== undefined;
     this.options = options;
@@ -53,14 +51,15 @@ export class ClusterBootstrap {
         ...Object.fromEntries(this.former.map((each) => [each, UNPINNED])),
         ...(isMigrated && { [instance]: NodeKey.fromSecret(secret).instance }),
       },
-      isBootstrapping: isMigrated && stored.clusterId === '',
+      self: isMigrated ? instance : undefined,
       onChange: (pins) => void directory.known.pin(pins).catch(onFatal),
     });
   }
 
   /** Does nothing unless this node was migrated and group 0 is still empty. */
   start(cluster: Cluster, stream: StreamGroup): void {
-    if (this.keys.isBootstrapping) this.seed(cluster, stream).catch(this.options.onFatal);
+    if (this.keys.isBootstrapping && cluster.state.clusterId === '')
+      this.seed(cluster, stream).catch(this.options.onFatal);
   }
 
   stop(): void {

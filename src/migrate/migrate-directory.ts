@@ -19,6 +19,7 @@ import { withMirror } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { NodeKey } from '../wire/index.js';
 import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.js';
+import { undoFalseQuarantine } from './false-quarantine.js';
 import { legacyMembersOf } from './legacy-members.js';
 import type { LegacyCluster } from './running-peers.js';
 
@@ -50,15 +51,21 @@ interface MemberFolder {
 }
 
 /** Whether the identity was written by a8c31cb, which had no keys, or by a migration that was interrupted. */
-export function needsMigration({ secret, migration }: Partial<NodeIdentity>): boolean {
-  return secret === undefined || migration === 'started';
+export function needsMigration({ secret, migration, clusterId, predecessor }: Partial<NodeIdentity>): boolean {
+  // Only a8c31cb keeps `predecessor` when it joins a cluster: it was started on an identity that ad8c9e0 had replaced.
+  const wasRolledBack = clusterId !== undefined && predecessor !== undefined;
+  return secret === undefined || wasRolledBack || migration === 'started';
 }
 
 /** Does nothing if the directory needs no migration, or has no readable identity of this actor. */
 export async function migrateDirectory(options: MigrationOptions): Promise<void> {
   const { path, actor, disk = nodeDisk, logger, beforeCommit } = options;
-  const found = await unlessDamaged(readIdentity(path, disk));
-  if (found?.actor !== actor || !needsMigration(found)) return;
+  const stored = await unlessDamaged(readIdentity(path, disk));
+  if (stored?.actor !== actor) return;
+  const restored = await undoFalseQuarantine(disk, path, stored);
+  if (restored !== undefined) logger?.info({ path }, 'migration: restored data that ad8c9e0 quarantined by mistake');
+  else if (!needsMigration(stored)) return;
+  const { predecessor: _, ...found } = restored ?? stored;
   const { clusterId } = found;
   if (clusterId === undefined) {
     await disk.remove(reservePath(path));

@@ -107,7 +107,7 @@ export class ClusterMember {
     versions.follow(stored.activeVersion);
     const logger = logging.logger('peer');
     const removed = instancesBefore(storage.group(DEFAULT_GROUP).recovered);
-    const bootstrap = new ClusterBootstrap({ directory, clusterId, stored, removed, logger, onFatal });
+    const bootstrap = new ClusterBootstrap({ directory, clusterId, removed, logger, onFatal });
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
     const checks = new ReadTurns(systemClock);
     const links: PeerLinks = new PeerLinks({

@@ -6,8 +6,8 @@ export interface MigratedKeysOptions {
   readonly pins: KeyPins;
   /** Kept although the cluster state does not list them: this node's own key, and members removed by a8c31cb. */
   readonly local?: KeyPins;
-  /** See {@link MigratedKeys.isBootstrapping}. */
-  readonly isBootstrapping?: boolean;
+  /** This node's instance id, if it was migrated. See {@link MigratedKeys.isBootstrapping}. */
+  readonly self?: string | undefined;
   readonly onChange?: (pins: KeyPins) => void;
 }
 
@@ -24,12 +24,12 @@ export class MigratedKeys {
   constructor(options: MigratedKeysOptions) {
     this.options = options;
     this.known = new Map(Object.entries({ ...options.pins, ...options.local }));
-    this.bootstrapping = options.isBootstrapping === true;
+    this.bootstrapping = options.self !== undefined;
   }
 
   /**
-   * This node was migrated and has no cluster state yet. It may have missed members, for which a8c31cb issued no
-   * vouchers. Like that release, it admits any caller that knows the cluster id.
+   * This node was migrated and has not caught up to the record that pins its own key. It may have missed members whose
+   * vouchers do not exist or cannot be checked yet. Like a8c31cb, it admits any caller that knows the cluster id.
    */
   get isBootstrapping(): boolean {
     return this.bootstrapping;
@@ -56,9 +56,10 @@ export class MigratedKeys {
 
   /** Adopts the pins in the cluster state, which lists every migrated member. */
   follow(replicated: KeyPins): void {
-    const listed = Object.entries({ ...this.options.local, ...replicated });
+    const { local, self = '' } = this.options;
+    const listed = Object.entries({ ...local, ...replicated });
     this.known = new Map(listed.map(([instance, pin]) => [instance, pin || this.known.get(instance) || UNPINNED]));
-    this.bootstrapping = false;
+    this.bootstrapping &&= replicated[self] === UNPINNED;
     this.options.onChange?.(this.pins);
   }
 }

@@ -1,0 +1,48 @@
+import { join } from 'node:path';
+import {
+  groupsPathOf,
+  type NodeIdentity,
+  readKnownMembers,
+  setAsideFolders,
+  writeIdentity,
+} from '../storage/directory/index.js';
+import { type Disk, readSlots, unlessDamaged } from '../storage/disk/index.js';
+import { hardStatePath, type StoredHardState } from '../storage/log/index.js';
+import { DEFAULT_GROUP } from '../stream/index.js';
+
+/**
+ * Release ad8c9e0 mistook the data of a8c31cb for corruption, quarantined it and waited to rejoin its cluster. This puts
+ * the data back and resolves with the restored identity, or with undefined if the directory is in any other state.
+ *
+ * It is safe because the node has not voted or acknowledged anything since: the two releases cannot communicate.
+ */
+export async function undoFalseQuarantine(
+  disk: Disk,
+  path: string,
+  { actor, clusterId, predecessor }: NodeIdentity,
+): Promise<NodeIdentity | undefined> {
+  if (clusterId !== undefined || predecessor === undefined || predecessor.secret !== undefined) return undefined;
+  if (!predecessor.reason.endsWith('hard-state is damaged: neither of its two slots is valid')) return undefined;
+  const known = await unlessDamaged(readKnownMembers(disk, path));
+  if (known?.self.instance !== predecessor.instance) return undefined;
+  const groupsPath = groupsPathOf(path);
+  // After a crash, the data may be back already.
+  const isBack = (await disk.list(groupsPath)).length > 0;
+  const source = isBack ? groupsPath : (await setAsideFolders(path)).at(-1)?.path;
+  if (source === undefined || (await disk.list(source)).join() !== String(DEFAULT_GROUP)) return undefined;
+  const hardState = await readSlots<StoredHardState>(disk, hardStatePath(join(source, String(DEFAULT_GROUP))));
+  if (hardState?.newest === undefined) return undefined;
+  if (!isBack) await disk.rename(source, groupsPath);
+  await disk.syncDirectory(path);
+  const legacy: Omit<NodeIdentity, 'secret'> = {
+    actor,
+    instance: predecessor.instance,
+    clusterId: predecessor.clusterId,
+    // The ids of earlier starts are lost, so peers compare only the counter.
+    bootCounter: hardState.newest.boot + 1,
+    boots: [],
+  };
+  const identity = legacy as NodeIdentity;
+  await writeIdentity(path, identity, disk);
+  return identity;
+}

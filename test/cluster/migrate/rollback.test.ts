@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { restoreInto } from '../../../src/offline/index.js';
+import { Unpacked } from '../../migrate/fixtures.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
+
+const EVENT = { namespace: '/a', data: 'x' };
+
+test(
+  'a node is not migrated while a8c31cb runs on a peer, and cannot be rolled back afterwards',
+  withCluster({ nodes: 2 }, async (cluster) => {
+    const node = cluster.node(2);
+    await start(cluster, 'a8c31cb');
+    await withOldClient(cluster, (client) => client.produce(EVENT));
+    await node.kill();
+    await assertRefused(cluster, 'current', node, /still running on actor 1 .*All nodes must be stopped/);
+    await start(cluster, 'a8c31cb', [node]);
+    const events = await cluster.equalDumps();
+
+    await killAll(cluster);
+    await start(cluster, 'current');
+    await node.kill();
+    await assertRefused(cluster, 'a8c31cb', node, /identity has format 2/);
+    await assertRefused(cluster, 'ad8c9e0', node, /identity has format 2/);
+    await start(cluster, 'current', [node]);
+    assert.deepEqual(await cluster.equalDumps(), events);
+  }),
+);
+
+for (const isRolledBack of [false, true]) {
+  const title = isRolledBack
+    ? 'the cluster that a8c31cb formed after a failed upgrade to ad8c9e0 is migrated'
+    : 'data of a8c31cb that ad8c9e0 has quarantined is put back';
+  test(
+    title,
+    withCluster({ nodes: 2 }, async (cluster) => {
+      const write = async (): Promise<unknown> => {
+        await start(cluster, 'a8c31cb');
+        await withOldClient(cluster, (client) => client.produce(EVENT));
+        return await cluster.equalDumps().finally(() => killAll(cluster));
+      };
+      const isQuarantined = (): boolean => existsSync(join(cluster.dataDir, 'node-1/damaged-1'));
+      const original = await write();
+      await launch('ad8c9e0', cluster.nodes);
+      for (const node of cluster.nodes) await until('the node listens', () => node.readiness());
+      await killAll(cluster);
+      assert.ok(isQuarantined());
+      const expected = isRolledBack ? await write() : original;
+      await start(cluster, 'current');
+      assert.deepEqual(await cluster.equalDumps(), expected);
+      assert.equal(isQuarantined(), isRolledBack);
+    }),
+  );
+}
+
+test(
+  'ad8c9e0 reopens its directory until version 4 is active, and is never given records of a8c31cb',
+  withCluster({ nodes: 2 }, async (cluster, context) => {
+    const [one, two] = [cluster.node(1), cluster.node(2)];
+    await start(cluster, 'ad8c9e0');
+    await two.kill();
+    await start(cluster, 'current', [two]);
+    await cluster.client().produce(EVENT);
+    const backupDirectory = join(new Unpacked(context, 'a8c31cb/backup').folder, 'backup');
+    const restoreAt = (hosts: string): Promise<unknown> =>
+      restoreInto({ client: cluster.client({ hosts, followLeader: false }), backupDirectory, stream: 'old' });
+    await assert.rejects(restoreAt(one.address), /snapshot has format 3/);
+    await assert.rejects(restoreAt(two.address), /requires cluster version 4/);
+    await two.kill();
+    await start(cluster, 'ad8c9e0', [two]);
+    assert.equal((await cluster.equalDumps()).length, 1);
+
+    await killAll(cluster);
+    await start(cluster, 'current');
+    await versionActive(two, 4);
+    await two.kill('SIGTERM');
+    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 2/);
+  }),
+);

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../src/client/index.js';
+import { backUp, restoreFrom, restoreInto } from '../../src/offline/index.js';
+import { freePort } from '../support/processes/free-ports.js';
+import { assertStream, expectedOf } from './expected.js';
+import { toArray, Unpacked } from './fixtures.js';
+
+const EVENT = { namespace: '/after/upgrade' };
+
+async function contentsOf(client: FlotillaClient): Promise<object> {
+  const producers = await Promise.all(['importer', 'newcomer'].map((name) => client.openProducer(name)));
+  return {
+    events: (await toArray(client.read())).map((event) => event.toJSON()),
+    settings: (await client.stream()).settings,
+    sequences: producers.map(({ lastSequence }) => lastSequence),
+  };
+}
+
+async function appendToBoth(client: FlotillaClient): Promise<void> {
+  for (const name of ['importer', 'newcomer']) await (await client.openProducer(name)).append([EVENT]);
+}
+
+for (const name of ['standalone', 'killed']) {
+  test(`a backup of the migrated fixture ${name} restores online and offline`, async (context) => {
+    const fixture = new Unpacked(context, `a8c31cb/${name}`);
+    // The old release began the backup of `standalone`, so that folder is continued.
+    const { folder } = name === 'standalone' ? new Unpacked(context, 'a8c31cb/backup') : fixture;
+    const backupDirectory = join(folder, 'backup');
+    const node = fixture.addNode(await freePort());
+    await fixture.start();
+    const client = fixture.client();
+    await appendToBoth(client);
+    const expected = await contentsOf(client);
+    await backUp({ client, stream: 'default', directory: backupDirectory });
+    assert.match(readFileSync(join(backupDirectory, 'manifest'), 'utf8'), /^\{"format":2,/);
+
+    await restoreInto({ client, backupDirectory, stream: 'copy' });
+    assert.deepEqual(await contentsOf(fixture.client({ stream: 'copy' })), expected);
+
+    await node.kill();
+    rmSync(fixture.dataDir, { recursive: true });
+    await restoreFrom({ backupDirectory, dataDir: fixture.dataDir, actor: 1 });
+    await fixture.start();
+    assert.deepEqual(await contentsOf(fixture.client()), expected);
+  });
+}
+
+test('a backup of a8c31cb restores into a running cluster, whole or up to an event', async (context) => {
+  const fixture = new Unpacked(context, 'a8c31cb/backup');
+  const node = fixture.addNode(await freePort());
+  await fixture.start();
+  const options = { client: fixture.client(), backupDirectory: join(fixture.folder, 'backup') };
+  await restoreInto({ ...options, stream: 'whole' });
+  const { lastCounter } = await restoreInto({ ...options, stream: 'part', point: { kind: 'event', counter: 1 } });
+  const [whole, part] = [fixture.client({ stream: 'whole' }), fixture.client({ stream: 'part' })];
+  await assertStream(whole, expectedOf('a8c31cb/backup').streams.default);
+  await Promise.all([whole, part].map(appendToBoth));
+  assert.equal((await part.stream()).events, lastCounter + 2);
+  const expected = await Promise.all([whole, part].map(contentsOf));
+  await node.kill();
+  await fixture.start();
+  assert.deepEqual(await Promise.all([whole, part].map(contentsOf)), expected);
+});
