@@ -46,6 +46,7 @@ export class SegmentScan {
           for (const entry of entries) this.take(entry);
         });
       } catch (error) {
+        if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
         this.note(this.next, this.next, `it and what follows can't be read: ${messageOf(error)}`);
       }
     });

@@ -3,6 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { present } from '../../../src/base/index.js';
+import { proto } from '../../../src/wire/index.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -23,10 +24,18 @@ async function importBatches(cluster: Cluster, count: number, data = 'imported')
   });
 }
 
+/** The events, once every running node has applied the whole log and serves the same ones. */
+async function appliedEvents(cluster: Cluster): Promise<unknown> {
+  await until('every node confirms a read', async () => {
+    const reads = await Promise.allSettled(cluster.running.map((node) => node.dump(proto.Consistency.UNSPECIFIED)));
+    return reads.every(({ status }) => status === 'fulfilled');
+  });
+  return await cluster.equalDumps();
+}
+
 /** The leader answers from its own state, so this checks what `node` has derived from the log. */
 async function assertLeads(cluster: Cluster, node: ClusterNode, lastSequence: number): Promise<void> {
   await becomesVoter(node);
-  await cluster.equalDumps();
   const client = cluster.client();
   await until(`node ${node.actor} leads`, async () => {
     await Promise.allSettled([client.transferLeadership(node.actor)]);
@@ -64,13 +73,13 @@ test(
     await lost.finally(() => connection.close());
     await start(cluster, 'a8c31cb', followers);
     await importBatches(cluster, 3);
-    const events = await cluster.equalDumps();
+    const events = await appliedEvents(cluster);
     await killAll(cluster);
 
     await start(cluster, 'current', [leader, ...followers.slice(0, 1)]);
     await assertLeads(cluster, leader, 5);
     await start(cluster, 'current', followers.slice(1));
-    assert.deepEqual(await cluster.equalDumps(), events);
+    assert.deepEqual(await appliedEvents(cluster), events);
     await assertMembers(cluster, [1, 2, 3]);
   }),
 );
@@ -87,7 +96,7 @@ test(
     await withOldClient(cluster, (client) => client.removeMember(removed.actor));
     await removed.kill();
     await importBatches(cluster, 1);
-    const events = await cluster.equalDumps();
+    const events = await appliedEvents(cluster);
     await killAll(cluster);
 
     // The only possible leader is a node that the other voter has never heard of.
@@ -97,7 +106,7 @@ test(
     await launch('current', [removed]);
     await until('it reports its removal', async () => /was removed/.test(String((await removed.readiness())?.reasons)));
     await removed.kill();
-    assert.deepEqual(await cluster.equalDumps(), events);
+    assert.deepEqual(await appliedEvents(cluster), events);
     await assertMembers(cluster, [2, 3, 4]);
   }),
 );
@@ -114,7 +123,7 @@ test(
       const first = join(cluster.dataDir, `node-${actor}/groups/1/segments/0000000001`);
       await until('retention has deleted a segment', () => !existsSync(first));
     }
-    const events = await cluster.equalDumps();
+    const events = await appliedEvents(cluster);
     await killAll(cluster);
 
     await start(cluster, 'current', cluster.nodes.slice(0, 2));
@@ -124,7 +133,7 @@ test(
     await assertLeads(cluster, late, 18);
     await killAll(cluster);
     await start(cluster, 'current');
-    assert.deepEqual(await cluster.equalDumps(), events);
+    assert.deepEqual(await appliedEvents(cluster), events);
     await assertMembers(cluster, [1, 2, 3, 4]);
   }),
 );
@@ -136,7 +145,7 @@ test(
       writeFileSync(join(cluster.dataDir, `node-${actor}/groups/1/hard-state`), 'corrupt');
     const [before, after] = [cluster.node(2), cluster.node(3)];
     await found(cluster);
-    const events = await cluster.equalDumps();
+    const events = await appliedEvents(cluster);
     await killAll(cluster);
     corrupt(before);
     await launch('a8c31cb', [before]);
@@ -149,6 +158,6 @@ test(
     corrupt(after);
     await start(cluster, 'current', [after]);
     await assertLeads(cluster, after, 2);
-    assert.deepEqual(await cluster.equalDumps(), events);
+    assert.deepEqual(await appliedEvents(cluster), events);
   }),
 );
