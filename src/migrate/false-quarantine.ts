@@ -11,8 +11,8 @@ import { hardStatePath, type StoredHardState } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 
 /**
- * Release ad8c9e0 mistook the data of a8c31cb for corruption, quarantined it and waited to rejoin its cluster. This puts
- * the data back and resolves with the restored identity, or with undefined if the directory is in any other state.
+ * Release ad8c9e0 mistook the data of a8c31cb for corruption, quarantined it and waited to rejoin its cluster. This
+ * puts the data back and resolves with the restored identity, or with undefined if the directory is in another state.
  *
  * It is safe because the node has not voted or acknowledged anything since: the two releases cannot communicate.
  */

@@ -119,8 +119,12 @@ export class ClusterMember {
       memory: directory.known,
       members: known.members,
       former: [...instancesBefore(recovered), ...bootstrap.former],
-      migratedKeys: bootstrap.keys,
-      membership: { versions: () => versions.range, vouchers: () => known.vouchers, confirmed },
+      membership: {
+        versions: () => versions.range,
+        vouchers: () => known.vouchers,
+        confirmed,
+        migratedKeys: bootstrap.keys,
+      },
       events: countedEvents(metrics, () => replication),
       checkBody: (body) => inTurns(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
       // A peer says where it is: perhaps elsewhere than the cluster's state does.

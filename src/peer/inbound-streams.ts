@@ -69,6 +69,7 @@ export interface BootMemory {
 
 /** What the cluster's state, as this node has it, says of peers. */
 export interface MembershipView {
+  readonly migratedKeys?: MigratedKeys | undefined;
   versions(): VersionRange;
   vouchers(): readonly Voucher[];
   /** Resolves when it is as a majority has it. */
@@ -79,7 +80,6 @@ export interface InboundStreamsOptions {
   readonly clusterId: string;
   readonly self: Member;
   readonly key: NodeKey;
-  readonly migratedKeys?: MigratedKeys | undefined;
   readonly membership: MembershipView;
   /** Instances that were members once, as far as this node's log tells. */
   readonly former: Iterable<string>;
@@ -119,7 +119,7 @@ export class InboundStreams {
     // The log has come to where they were taken in: from here on it tells of them.
     const unvouched = new Set<string>();
     for (const { actor, instance, index } of this.newcomers.values()) {
-      if (index > this.vouchedThrough || this.options.migratedKeys?.isBootstrapping) continue;
+      if (index > this.vouchedThrough || this.options.membership.migratedKeys?.isBootstrapping) continue;
       this.newcomers.delete(actor);
       if (index === 0 && this.members.get(actor)?.instance !== instance) unvouched.add(instance);
     }
@@ -142,10 +142,10 @@ export class InboundStreams {
   /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED where it looks for another node. */
   greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
     const hello = readHello(call);
-    const { clusterId, self, membership, key, migratedKeys } = this.options;
+    const { clusterId, self, membership, key } = this.options;
     checkAddressee(hello, { ...self, clusterId, versions: membership.versions() });
     const kind = isOneOfMany ? `${method}/${++this.passedOn}` : method;
-    return new InboundStream(new CalleeHandshake(call, hello, key, method, migratedKeys), call.peer, kind);
+    return new InboundStream(new CalleeHandshake(call, hello, key, method, membership.migratedKeys), call.peer, kind);
   }
 
   /**
@@ -192,7 +192,8 @@ export class InboundStreams {
   }
 
   private requireSeat({ actor, instance, address }: Hello, vouchers: readonly Voucher[]): void {
-    const { clusterId, self, migratedKeys } = this.options;
+    const { clusterId, self, membership } = this.options;
+    const { migratedKeys } = membership;
     if (this.former.has(instance))
       throw foreign(`actor ${actor} is no member of cluster ${clusterId} any more: it was removed`);
     const newcomer = this.newcomers.get(actor);

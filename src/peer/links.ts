@@ -211,10 +211,15 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is no peer of this node`);
     // A connection of its own: records that are sought again must not hold up those that are new.
-    const { security, key, migratedKeys } = this.options;
+    const { security, key, membership } = this.options;
     const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
     try {
-      const handshake = new CallerHandshake(this.helloTo(peer.member, 'bulk'), key, 'FetchRecords', migratedKeys);
+      const handshake = new CallerHandshake(
+        this.helloTo(peer.member, 'bulk'),
+        key,
+        'FetchRecords',
+        membership.migratedKeys,
+      );
       const call = client.duplex('fetchRecords', { metadata: handshake.metadata, timeoutMs: LIMITS.repairFetchMs });
       const request = { group, fromIndex: range.from, toIndex: range.to };
       const answer = await askOnce(call, handshake, () => ({ ...request, proof: handshake.proof(this.ownVouchers()) }));
@@ -234,13 +239,13 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   private connection(link: LinkKind, peer: Peer): PeerConnection {
-    const { key, migratedKeys, security, events, logger, onFatal } = this.options;
+    const { key, membership, security, events, logger, onFatal } = this.options;
     const { actor } = peer.member;
     return new PeerConnection({
       addresses: () => peer.addresses.all,
       hello: () => this.helloTo(peer.member, link),
       key,
-      migratedKeys,
+      migratedKeys: membership.migratedKeys,
       security,
       vouchers: () => this.ownVouchers(),
       queueBytes: link === 'control' ? LIMITS.peerControlBytes : LIMITS.peerBulkBytes,

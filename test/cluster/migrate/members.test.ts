@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { present } from '../../../src/base/index.js';
 import { proto } from '../../../src/wire/index.js';
+import { Unpacked } from '../../migrate/fixtures.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
+import { releaseBuild } from '../compat/release-build.js';
 import { becomesVoter, killAll, launch, start, withOldClient } from './releases.js';
 
 /** Founds a cluster of the first three nodes. The others join when they are started. */
@@ -27,7 +30,7 @@ async function importBatches(cluster: Cluster, count: number, data = 'imported')
 /** The events, once every running node has applied the whole log and serves the same ones. */
 async function appliedEvents(cluster: Cluster): Promise<unknown> {
   await until('every node confirms a read', async () => {
-    const reads = await Promise.allSettled(cluster.running.map((node) => node.dump(proto.Consistency.UNSPECIFIED)));
+    const reads = await Promise.allSettled(cluster.running.map((node) => node.dump(proto.Consistency.CONFIRMED)));
     return reads.every(({ status }) => status === 'fulfilled');
   });
   return await cluster.equalDumps();
@@ -159,5 +162,18 @@ test(
     await start(cluster, 'current', [after]);
     await assertLeads(cluster, after, 2);
     assert.deepEqual(await appliedEvents(cluster), events);
+  }),
+);
+
+test(
+  'a node that a8c31cb restored and never started is migrated, secured with a cluster key, and joined',
+  withCluster({ nodes: 2, isSecure: true }, async (cluster, context) => {
+    const backup = join(new Unpacked(context, 'a8c31cb/backup').folder, 'backup');
+    const program = join(await releaseBuild('a8c31cb'), 'cli/flotilla.cjs');
+    const target = ['-d', cluster.dataDir, '-A', '1', '--advertise', cluster.node(1).address];
+    execFileSync(process.execPath, [program, 'restore', backup, ...target], { stdio: 'pipe' });
+    await start(cluster, 'current');
+    await becomesVoter(cluster.node(2));
+    assert.equal((await cluster.node(2).dump(proto.Consistency.CONFIRMED)).length, 120);
   }),
 );

@@ -41,7 +41,9 @@ for (const isRolledBack of [false, true]) {
       const write = async (): Promise<unknown> => {
         await start(cluster, 'a8c31cb');
         await withOldClient(cluster, (client) => client.produce(EVENT));
-        return await cluster.equalDumps().finally(() => killAll(cluster));
+        const events = await cluster.equalDumps();
+        await killAll(cluster);
+        return events;
       };
       const isQuarantined = (): boolean => existsSync(join(cluster.dataDir, 'node-1/damaged-1'));
       const original = await write();
