@@ -23,6 +23,8 @@ export const CLIENT_LIMITS = {
   multiplexCommands: 64,
   /** A node ends a stream whose client keeps sending commands while this many answers wait for it. */
   multiplexQueuedAnswers: 8192,
+  /** If a get's event has more data and cannot be sent immediately, the node drops it and reads it again later. */
+  multiplexQueuedEventBytes: 4096,
   /** Calls that a client has sent on one stream without a first answer. Further calls wait in the client. */
   multiplexUnansweredCalls: 256,
   /** Calls that may wait in the client for one stream. */

@@ -13,12 +13,19 @@ const command = (callId: number, action: proto.CallCommand['action']) => ({ call
 const get = (callId: number, id = '') => command(callId, { $case: 'get', value: { stream: '', id, incarnation: '' } });
 const read = (callId: number) => command(callId, { $case: 'read', value: readRequest() });
 
+const LARGE_EVENT = { ...proto.Event.decode(new Uint8Array(0)), data: Buffer.alloc(1024 * 1024) };
+
 /** A server whose reads last until they are cancelled. */
 async function start(context: TestContext) {
   const { server, address, internalErrors } = await startFixture(context);
   const reads = new Set<AbortSignal>();
+  const large = { fetched: 0 };
   const handlers = multiplexHandlers({
-    get: async ({ id }) => (id === 'crash' ? assert.fail('a secret') : { event: undefined }),
+    get: async ({ id }) => {
+      if (id === 'crash') assert.fail('a secret');
+      if (id === 'large') large.fetched++;
+      return { event: id === 'large' ? LARGE_EVENT : undefined };
+    },
     read: async (_request, _stream, { signal }) => {
       reads.add(signal);
       await once(signal, 'abort');
@@ -35,15 +42,15 @@ async function start(context: TestContext) {
     await stream.send({ commands });
     const next = await responses.next();
     assert.ok(next.done !== true);
-    assert.doesNotMatch(JSON.stringify(next.value), /secret/);
+    assert.doesNotMatch(JSON.stringify(next.value.answers.map(({ failure }) => failure)), /secret/);
     return next.value.answers.map(({ callId, failure }) => `${callId} ${failure?.code ?? 'OK'}`);
   };
-  return { stream, exchange, reads, internalErrors };
+  return { stream, exchange, reads, internalErrors, large };
 }
 
 test('the answers of one turn share a message, and a crash fails only its call', async (context) => {
   const { exchange, internalErrors } = await start(context);
-  assert.deepEqual(await exchange(get(1), get(2, 'crash'), get(3)), ['1 OK', '2 INTERNAL', '3 OK']);
+  assert.deepEqual((await exchange(get(1), get(2, 'crash'), get(3))).sort(), ['1 OK', '2 INTERNAL', '3 OK']);
   assert.deepEqual(
     internalErrors.map(({ method }) => method),
     ['/flotilla.v1.EventService/Get'],
@@ -66,4 +73,17 @@ test("calls count against the node's limit until they are cancelled or the strea
   assert.deepEqual(await exchange(get(5001)), ['5001 OK']);
   stream.end();
   await until('all reads are cancelled', () => reads.size === 0);
+});
+
+test('large events that cannot be sent yet are read again instead of being queued', async (context) => {
+  const { exchange, large } = await start(context);
+  const commands = Array.from({ length: 32 }, (_, n) => get(n + 1, 'large'));
+  const answers = await exchange(...commands);
+  while (answers.length < commands.length) answers.push(...(await exchange()));
+  assert.deepEqual(
+    answers,
+    commands.map(({ callId }) => `${callId} OK`),
+  );
+  const sentImmediately = LIMITS.unsentBytesPerStream / LARGE_EVENT.data.byteLength;
+  assert.equal(large.fetched, 2 * commands.length - sentImmediately);
 });

@@ -14,7 +14,7 @@ export class AnswerQueue {
   private readonly answers: proto.CallAnswer[] = [];
   private bytes = 0;
   /** Pending while the connection takes no more messages. */
-  private blocked: Promise<void> | undefined;
+  blocked: Promise<void> | undefined;
   private immediate: NodeJS.Immediate | undefined;
   private linger: NodeJS.Timeout | undefined;
   private isClosed = false;

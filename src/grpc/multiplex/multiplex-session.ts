@@ -43,6 +43,7 @@ class MultiplexSession {
   private readonly calls = new Map<number, CreditedCall>();
   /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
   private readonly spareControllers: AbortController[] = [];
+  private lastRepeat: Promise<void> = Promise.resolve();
   private lastId = 0;
   private commandsSinceYield = 0;
   private isClosed = false;
@@ -102,25 +103,52 @@ class MultiplexSession {
   }
 
   private async run(call: CreditedCall, action: Start): Promise<void> {
-    const { caller, handlers, answers } = this;
+    const { caller, answers } = this;
     const { signal } = call.controller;
-    const last: proto.CallAnswer = { callId: call.id, response: NO_RESPONSE, done: true, failure: undefined };
     let end: (() => void) | undefined;
     try {
       end = this.nested.begin();
       const open = answers.whenOpen();
       if (open !== undefined) await open;
       const context = { caller: caller.meter ? { ...caller, meter: caller.meter.again() } : caller, signal };
-      if (action.$case === 'read') await handlers.read(action.value, call, context);
-      else last.response = encodeMessage(proto.GetResponse, await handlers.get(action.value, context));
+      if (action.$case === 'read') {
+        await this.handlers.read(action.value, call, context);
+        this.finish(call, NO_RESPONSE);
+      } else if (!(await this.tryGet(call, action.value, context))) await this.repeatGet(call, action.value, context);
       if (!signal.aborted && this.spareControllers.length < LIMITS.multiplexCommands)
         this.spareControllers.push(call.controller);
     } catch (error) {
-      last.failure = failureToProto(this.nested.failed(METHODS[action.$case], action.value, error));
+      this.finish(call, NO_RESPONSE, failureToProto(this.nested.failed(METHODS[action.$case], action.value, error)));
     }
-    this.calls.delete(call.id);
-    const blocked = answers.add(last);
-    if (blocked !== undefined) await blocked;
+    // The call counts against the limits while its answer is queued.
+    if (answers.blocked !== undefined) await answers.blocked;
     end?.();
+  }
+
+  /** Returns false, and drops the event, if it is too large to wait in memory for a slow client. */
+  private async tryGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<boolean> {
+    const response = await this.handlers.get(request, context);
+    const isLarge = (response.event?.data.byteLength ?? 0) > LIMITS.multiplexQueuedEventBytes;
+    const open = isLarge ? this.answers.whenOpen() : undefined;
+    open?.catch(() => undefined);
+    if (open === undefined) this.finish(call, encodeMessage(proto.GetResponse, response));
+    return open === undefined;
+  }
+
+  /** Dropped gets are repeated one at a time, or most would be dropped again. The meter counts a call only once. */
+  private repeatGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<void> {
+    const repeated = this.lastRepeat.then(async () => {
+      do {
+        await this.answers.whenOpen();
+        context.signal.throwIfAborted();
+      } while (!this.isClosed && !(await this.tryGet(call, request, context)));
+    });
+    this.lastRepeat = repeated.catch(() => undefined);
+    return repeated;
+  }
+
+  private finish({ id }: CreditedCall, response: Uint8Array, failure?: proto.Failure): void {
+    this.calls.delete(id);
+    void this.answers.add({ callId: id, response, done: true, failure });
   }
 }
