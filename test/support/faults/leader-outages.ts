@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LongestGaps } from '../clients/longest-gaps.js';
 import type { Cluster } from '../processes/cluster.js';
@@ -82,10 +83,13 @@ export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
 export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: Measuring): Promise<Gaps> {
   const proxies = new Map<ClusterNode, LinkProxy>();
   for (const node of cluster.nodes) proxies.set(node, await LinkProxy.to(node.port));
+  const { connect } = Socket.prototype;
   if (outage.isCut === true) dialThrough(proxies);
   try {
     return await measured(cluster, proxies, outage, measuring);
   } finally {
+    // Later connections must not be redirected to the closed proxies.
+    Socket.prototype.connect = connect;
     // One that listens would keep the process of a failed test alive.
     for (const proxy of proxies.values()) await proxy.close();
   }
