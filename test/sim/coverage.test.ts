@@ -9,7 +9,7 @@ import { scaled } from '../support/scale.js';
 const SEEDS = scaled(40, 300);
 const PROCESSES = scaled(1, 2);
 /** A small sample of seeds strays further from the expected shares. */
-const TOLERANCE = scaled(0.5, 1);
+const TOLERANCE = scaled(0.25, 1);
 const COMMAND = fileURLToPath(new URL('../../cli/flotilla.cjs', import.meta.url));
 
 /** In at least this share of the seeds something of the kind has to happen, or the run has shown nothing. */

@@ -76,7 +76,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A follower acknowledges the end of its log, matched or not. */
   'matchIndex is taken from the last index': {
-    foundWith: 28,
+    foundWith: 17,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -86,7 +86,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a heartbeat commits more than the follower is known to hold': {
-    foundWith: 2,
+    foundWith: 6,
     bug: {
       sending(stream, packet) {
         const { message } = packet;
@@ -103,7 +103,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.1: a leader takes the configuration that it has inherited for committed. */
   'the members change before an entry of the own term is committed': {
-    foundWith: 1,
+    foundWith: 5,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
   /** A joint configuration is left, and the next change begun, before it is committed. */
@@ -112,7 +112,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
   },
   'a learner is counted': {
-    foundWith: 21,
+    foundWith: 10,
     bug: {
       afterInput(stream) {
         const { voters, learners } = stream.group.membership;
@@ -122,11 +122,11 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 4.3: the voters before have no say any more. */
   'a joint configuration asks only the new half': {
-    foundWith: 21,
+    foundWith: 10,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
   'a log that is behind gets the vote': {
-    foundWith: 12,
+    foundWith: 2,
     bug: {
       started(stream) {
         serverOf(stream).log.isUpToDate = () => true;
@@ -144,7 +144,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, first step: a new leader does not know yet what is committed. */
   'reads are answered before the no-op is committed': {
-    foundWith: 2,
+    foundWith: 19,
     bug: {
       afterInput(stream) {
         const { role, commitIndex } = serverOf(stream);
@@ -154,7 +154,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4, second step: another may have been elected meanwhile. */
   'a leader answers reads without asking a majority': {
-    foundWith: 20,
+    foundWith: 5,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -167,7 +167,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** Section 6.4.1: the lease is measured by the time of the last input, which a pause has made old. */
   'a leader that wakes from a pause trusts its lease': {
-    foundWith: 24,
+    foundWith: 5,
     bug: {
       started(stream) {
         const ask = stream.group.confirmReadIndex.bind(stream.group);
@@ -189,7 +189,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_SNAPSHOT_BUGS,
   /** The leader gives up events, and with it everybody else whom it may replace. */
   'the log begins later before that is committed': {
-    foundWith: 1,
+    foundWith: 4,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -207,10 +207,10 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_PRODUCER_BUGS,
   ...PLANTED_READ_BUGS,
   /** Ids that everybody may know are taken for a proof. */
-  'an outsider passes for a member': { foundWith: 8, bug: { letsOutsidersIn: true } },
+  'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */
   'a leader gives up events by its own clock': {
-    foundWith: 24,
+    foundWith: 469,
     bug: {
       started(stream) {
         stream.group.time.reachedMs = () => utcMsOf(stream);
@@ -218,7 +218,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a leader stamps events by its own clock': {
-    foundWith: 24,
+    foundWith: 581,
     bug: {
       started(stream) {
         stream.group.time.stamp = () => ({ timestampMs: utcMsOf(stream), appendedMs: utcMsOf(stream) });

@@ -22,7 +22,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a replay is written down twice': {
-    foundWith: 6,
+    foundWith: 61,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -38,7 +38,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   'a replayed event is settled as the one that was parked': {
-    foundWith: 6,
+    foundWith: 61,
     bug: {
       concernsClients: true,
       started(stream) {
@@ -108,7 +108,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A node that leads again goes on with what its members held before, which others have settled since. */
   'a lease survives its leader': {
-    foundWith: 69,
+    foundWith: 10,
     bug: {
       concernsClients: true,
       started({ consumers, group }) {

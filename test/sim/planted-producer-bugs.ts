@@ -8,7 +8,7 @@ import type { Planted } from './planted-bug.js';
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   /** The batch in its place is in the leader's log, and may never be committed. */
   'a refusal rests on an uncommitted event': {
-    foundWith: 6,
+    foundWith: 13,
     bug: {
       started(stream) {
         const admission = admissionOf(stream);
@@ -55,7 +55,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** A new leader goes by the producers as it knows them, and has not applied all that is in its log. */
   'a new leader decides before its no-op is applied': {
-    foundWith: 107,
+    foundWith: 24,
     bug: {
       started(stream) {
         const queue = queueOf(stream);
@@ -76,7 +76,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   },
   /** What a producer has on its way counts for nothing: a batch that is sent twice at once goes in twice. */
   'producers are known by committed batches only': {
-    foundWith: 3,
+    foundWith: 10,
     bug: {
       started(stream) {
         admissionOf(stream).appended = () => undefined;

@@ -39,7 +39,7 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
     bug: { concernsClients: true, ...withStates(({ channels: _, ...state }) => state) },
   },
   'a snapshot leaves out the consumer groups': {
-    foundWith: 3,
+    foundWith: 9,
     steps: STEPS,
     bug: { concernsClients: true, ...withStates(({ groups: _, ...state }) => state) },
   },

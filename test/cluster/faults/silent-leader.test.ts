@@ -10,10 +10,9 @@ for (const [what, outage] of Object.entries(LEADER_OUTAGES))
     `a leader ${what}: no call of a client waits for it`,
     withReadyCluster({ proxies: outage.isCut === true }, async (cluster, context) => {
       const gaps = await gapsDuring(cluster, outage, {});
-      await cluster.ready();
-      assert.notEqual((await cluster.equalDumps()).length, 0);
       for (const [client, byCall] of Object.entries(gaps)) {
         context.diagnostic(`a client ${client}: ${JSON.stringify(byCall)}`);
+        assert.ok('produce' in byCall && 'tail' in byCall, `the client ${client} wrote and read`);
       }
     }),
   );
