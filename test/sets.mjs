@@ -146,6 +146,7 @@ export const FIRST = [
   'test/sim/coverage.test.ts',
   'test/package/anywhere.test.ts',
   'test/sim/planted-bugs.test.ts',
+  'test/cluster/membership/membership.test.ts',
   'test/cluster/streams/streams.test.ts',
   'test/cluster/consume/groups.test.ts',
   'test/cli/commands.test.ts',

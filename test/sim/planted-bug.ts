@@ -1,6 +1,9 @@
 import type { PlantedBug } from '../../src/sim/index.js';
 
-/** A bug, and the seed that found it last: it is tried first, and a change of the code may make another one find it. */
+/**
+ * A bug and the seed that last found it. The seed is only a hint that saves time: if it misses, the test searches from
+ * seed 1 and prints the seed that finds the bug.
+ */
 export interface Planted {
   readonly foundWith: number;
   /** Where it takes more than the usual number of steps to show. */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stream } from '../../src/stream/index.js';
 import {
   admissionOf,
   commit,
@@ -16,6 +17,12 @@ import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';
 import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.js';
 import { PLANTED_READ_BUGS } from './planted-read-bugs.js';
 import { PLANTED_SNAPSHOT_BUGS } from './planted-snapshot-bugs.js';
+
+/** Turns every settings change into an age limit. Other limits would delete the events first, and hide a clock bug. */
+function retainByAgeOnly(stream: Stream): void {
+  const change = stream.changeSettings.bind(stream);
+  stream.changeSettings = () => change({ maxAgeMs: 3000 });
+}
 
 /** Well-known ways to get Raft and its storage wrong, one switch each. The simulation must find every one of them. */
 export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
@@ -210,17 +217,20 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */
   'a leader gives up events by its own clock': {
-    foundWith: 469,
+    foundWith: 4,
     bug: {
       started(stream) {
-        stream.group.time.reachedMs = () => utcMsOf(stream);
+        retainByAgeOnly(stream);
+        // Few seeds put the clock of a leader ahead at the right moment, so the plant does.
+        stream.group.time.reachedMs = () => utcMsOf(stream) + 60_000;
       },
     },
   },
   'a leader stamps events by its own clock': {
-    foundWith: 581,
+    foundWith: 4,
     bug: {
       started(stream) {
+        retainByAgeOnly(stream);
         stream.group.time.stamp = () => ({ timestampMs: utcMsOf(stream), appendedMs: utcMsOf(stream) });
       },
     },

@@ -6,6 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { seededRandom } from '../../src/base/index.js';
 import { programArguments } from '../support/processes/program.js';
+import { scaled } from '../support/scale.js';
 import { append, GROUP, newNode, openNode, RecordChain, readAll, scratchDirectory } from './fixture.js';
 
 const WRITER = fileURLToPath(new URL('./writer.ts', import.meta.url));
@@ -34,12 +35,14 @@ function applyTo(acknowledged: Map<number, number>, lines: readonly string[]): v
   }
 }
 
-test('killed ten times, a node misses nothing that it has acknowledged', async (t) => {
+const ROUNDS = scaled(5, 30);
+
+test('killed repeatedly, a node misses nothing that it has acknowledged', async (t) => {
   const dir = await scratchDirectory(t);
   await (await newNode(t, dir)).close();
   const acknowledged = new Map<number, number>();
   const random = seededRandom(20);
-  for (let round = 1; round <= 10; round++) {
+  for (let round = 1; round <= ROUNDS; round++) {
     applyTo(acknowledged, await runWriter(t, dir, { seed: round, killAfter: 20 + Math.floor(random() * 400) }));
     const node = await openNode(t, dir, 16 * 1024);
     const found = new Map((await readAll(node.storage)).map(({ index, checksum }) => [Number(index), checksum]));
@@ -49,7 +52,7 @@ test('killed ten times, a node misses nothing that it has acknowledged', async (
     for (const [index, checksum] of found) acknowledged.set(index, checksum);
     await node.close();
   }
-  assert.ok(acknowledged.size > 500, `${acknowledged.size} records`);
+  assert.ok(acknowledged.size > 50 * ROUNDS, `${acknowledged.size} records`);
 });
 
 test('a full disk fails once, and keeps what was acknowledged', async (t) => {
