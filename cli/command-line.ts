@@ -149,8 +149,7 @@ function misplaced(found: CommandWord): number {
   if (!Object.hasOwn(COMMANDS, word)) return unknownCommand(word);
   const option = found.before.find((arg) => findCommandWord([arg], EARLY_OPTIONS).unknown !== undefined) ?? '';
   return usage(
-    `option '${option}' stands before '${word}': write it behind; only -H, -p, --stream and -v may stand before ` +
-      'a client command',
+    `option '${option}' must come after '${word}'; only -H, -p, --stream and -v can precede a client command`,
   );
 }
 

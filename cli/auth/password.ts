@@ -25,7 +25,7 @@ export async function passwordsOf(settings: Settings, ...options: readonly Passw
   for (const option of options) {
     const given = settings.text(option) ?? (process.stdin.isTTY ? await askFor(PROMPTS[option]) : undefined);
     const password = given ?? (await lines.next()).value;
-    passwords.push(password ?? settings.missing(option, ', and standard input has none'));
+    passwords.push(password ?? settings.missing(option, ', and no password was given on standard input'));
   }
   await lines.return(undefined);
   return passwords;

@@ -80,10 +80,11 @@ function passwordCommand(): Command {
     if (name === undefined) return await changeOwn(settings);
     settings.checkedArgument('name', () => checkAccountName(name, 'name'));
     for (const option of ['user', 'new-password'])
-      if (settings.isFlagGiven(option)) settings.refuse(option, `it is for your own password, and not that of ${name}`);
+      if (settings.isFlagGiven(option))
+        settings.refuse(option, `applies only to your own password, not to that of ${name}`);
     const password = await passwordOf(settings);
     await withClient(settings, (client) => client.access.setPassword(name, password));
-    await printResult(`User ${name} has another password\n`);
+    await printResult(`Changed the password of user ${name}\n`);
   });
 }
 
@@ -91,7 +92,7 @@ async function changeOwn(settings: Settings): Promise<void> {
   const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));
   const [password = '', newPassword = ''] = await passwordsOf(settings, 'password', 'new-password');
   await withClient(settings, ({ access }) => access.changePassword(password, newPassword, { user }));
-  await printResult('You have another password\n');
+  await printResult('Changed your password\n');
 }
 
 function deleteCommand(): Command {

@@ -28,7 +28,7 @@ Examples:
     );
   return command.action(async () => {
     const settings = new Settings(command);
-    const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': say which node is meant');
+    const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to recover');
     const options = { dataDir: dataDirOf(settings), actor };
     const isMeant = settings.flag('yes-lose-events');
     const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.js');
@@ -47,33 +47,30 @@ function warningOf(survivor: Survivor, dataDir: string): string {
   const { actorId, directory, clusterId, streams, others } = survivor;
   const command = `flotilla cluster recover -d ${dataDir} -A ${actorId}`;
   if (streams === undefined)
-    return (
-      `The recovery of ${directory} was begun and has not ended. To carry it out to its end:\n\n  ${command} ` +
-      `${CONFIRMATION}\n`
-    );
-  return `Actor ${actorId} of cluster ${clusterId}, stopped, in ${directory}, holds:
+    return `The recovery of ${directory} was interrupted. To finish it, run:\n\n  ${command} ${CONFIRMATION}\n`;
+  return `Actor ${actorId} of cluster ${clusterId} (stopped, in ${directory}) contains:
 
 ${streams.map(lineOf).join('\n')}
 ${lossOf(survivor)}
-Recovering it makes it the only member of a NEW cluster. Given up for good:
+Recovery makes it the only member of a NEW cluster and permanently removes:
 
 ${others.map((other) => `  actor ${other.actorId}, ${other.address}`).join('\n')}
 
-Before you do that:
-- Events that were ACKNOWLEDGED and are not in this copy are LOST. Run this same
-  command on every survivor, and recover only the one with the highest last term,
-  and of those the one with the highest last index. Move the others' data away.
-- If a majority of the voters ${streams[0]?.voters.join(', ') ?? ''} can ever be started again with their data,
+Before you continue:
+- Events that were ACKNOWLEDGED and are not in this copy are LOST. Run this command
+  on every surviving node. Recover only the one with the highest last term or, in a
+  tie, the highest last index. Move the other nodes' data away.
+- If a majority of the voters ${streams[0]?.voters.join(', ') ?? ''} can be restarted with their data,
   do not recover: start them instead.
-- Those that are given up must NEVER be started again on their old data: they are
-  refused by the new cluster, but enough of them together would go on as the old
-  one, with other events under the same ids.
-- Entries above the commit index may never have been acknowledged. They stay, and
-  count as committed from then on.
-- Consumers that stand at a position are refused (FAILED_PRECONDITION) and must
-  decide where to begin anew: what follows may differ from what they have seen.
+- Removed members must NEVER be started again on their old data. The new cluster
+  rejects them, but a majority of them would continue as the old cluster and
+  assign the same ids to different events.
+- Entries above the commit index may never have been acknowledged. Recovery keeps
+  them and treats them as committed.
+- Saved consumer positions are rejected (FAILED_PRECONDITION). Consumers must choose
+  a new position, because later events may differ from those they have read.
 
-Nothing was changed. To go ahead:
+Nothing was changed. To continue, run:
 
   ${command} ${CONFIRMATION}
 `;
@@ -81,22 +78,22 @@ Nothing was changed. To go ahead:
 
 function reportOf(survivor: Survivor, dataDir: string): string {
   const { actorId, directory, clusterId, streams = [] } = survivor;
-  return `Actor ${actorId} in ${directory} is the only member of the new cluster ${clusterId}. It holds:
+  return `Actor ${actorId} in ${directory} is the only member of the new cluster ${clusterId}. It contains:
 
 ${streams.map(lineOf).join('\n')}
 ${lossOf(survivor)}
 What to do next:
-1. Move away the data of all former members: they must never be started on it.
+1. Move away the data of all former members: must never be started on it.
 2. Start this node as before: flotilla -d ${dataDir} -A ${actorId} …
-3. Start new nodes on empty directories, with this node as --peer-addr. They get
-   all events and vote once they have caught up; the former actor ids are free.
+3. Start new nodes on empty directories, with this node as --peer-addr. They copy
+   all events and vote once they have caught up; the former actor ids can be reused.
 `;
 }
 
 function lossOf({ lostStreams }: Survivor): string {
   if (lostStreams.length === 0) return '';
   return `
-It has NO replica of these streams, and the new cluster lacks them. Keep the data
+It has NO replica of these streams, so the new cluster omits them. Keep the data
 of the members that had them: \`flotilla dump\` reads a stream from a stopped node.
 
 ${lostStreams.map(({ stream, actorIds }) => `  stream ${stream}: on actor ${actorIds.join(', ')}`).join('\n')}

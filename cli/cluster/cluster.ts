@@ -62,10 +62,10 @@ function removeCommand(): Command {
   return command.action(async (actor: string) => {
     const settings = new Settings(command);
     const voters = await withClient(settings, (client) =>
-      withProgress(`taking actor ${actor} out`, () => client.removeMember(actorOf(settings, actor))),
+      withProgress(`removing actor ${actor}`, () => client.removeMember(actorOf(settings, actor))),
     );
     await printResult(`actor ${actor} is removed; voters: ${voters.join(', ')}\n`);
-    note('its node can be stopped now; one with an empty data directory may take its place');
+    note('you can stop the node now; a replacement must start with an empty data directory');
   });
 }
 
@@ -82,9 +82,9 @@ function transferCommand(): Command {
     const settings = new Settings(command);
     const to = actor === undefined ? undefined : actorOf(settings, actor);
     const leader = await withClient(settings, (client) =>
-      withProgress('handing leadership over', () => client.transferLeadership(to)),
+      withProgress('transferring leadership', () => client.transferLeadership(to)),
     );
-    await printResult(leader === undefined ? 'leadership was handed over\n' : `actor ${leader} leads\n`);
+    await printResult(leader === undefined ? 'leadership was transferred\n' : `actor ${leader} is the leader\n`);
   });
 }
 
@@ -108,10 +108,10 @@ function drainCommand(): Command {
       return;
     }
     const led = await withClient(settings, (client) =>
-      withProgress(`handing over what actor ${actor} leads`, () => client.drainMember(actor)),
+      withProgress(`transferring leadership away from actor ${actor}`, () => client.drainMember(actor)),
     );
     await printResult(`actor ${actor} is drained\n`);
-    if (led.length > 0) note(`it goes on leading what no other member can: ${led.join(', ')}`);
+    if (led.length > 0) note(`it still leads these streams, because no other member can: ${led.join(', ')}`);
   });
 }
 
@@ -138,7 +138,7 @@ function balanceCommand(): Command {
     ]);
     await printResult(
       rows.length === 0
-        ? 'nothing to move: each member has its share\n'
+        ? 'nothing to move: the cluster is balanced'
         : `${alignedLines([['STREAM', 'FROM', 'TO', 'LEADER'], ...rows]).join('\n')}\n`,
     );
   });
@@ -147,7 +147,7 @@ function balanceCommand(): Command {
 function actorOf(settings: Settings, text: string): number {
   const actor = Number(text);
   if (/^\d{1,5}$/.test(text) && actor >= 1 && actor <= LIMITS.actorIdMax) return actor;
-  return settings.fail(`actor ${JSON.stringify(text)} is no actor id: 1 to ${LIMITS.actorIdMax}`);
+  return settings.fail(`actor ${JSON.stringify(text)} is not a valid actor id; use 1 to ${LIMITS.actorIdMax}`);
 }
 
 const STATUS_HELP = `Examples:
@@ -162,7 +162,7 @@ function statusCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const json = settings.flag('json');
-    const nodes = await withReader(settings, (client) => withProgress('asking the members', () => client.status()));
+    const nodes = await withReader(settings, (client) => withProgress('fetching member status', () => client.status()));
     await printResult(json ? nodes.map(toJson) : tableOf(nodes, showsColours()));
   });
 }

@@ -43,12 +43,12 @@ export async function contextOf(name: string | undefined): Promise<Context> {
   if (context === undefined) throw new Error(`${path} has no context ${JSON.stringify(chosen)}${listed(byName)}`);
   const isSecret = context.has('api-key') || context.has('token');
   if (isSecret && (statSync(path).mode & 0o007) !== 0)
-    warn(`every user of this machine may read the secrets in ${path}: chmod 600 ${path}`);
+    warn(`other users can read the secrets in ${path}; run: chmod 600 ${path}`);
   return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
 }
 
 export function listed(byName: Contexts['byName']): string {
-  return byName.size === 0 ? '' : `; there are ${[...byName.keys()].join(', ')}`;
+  return byName.size === 0 ? '' : `; available contexts: ${[...byName.keys()].join(', ')}`;
 }
 
 /** Commands run in any folder: a relative path is one beside the file. */

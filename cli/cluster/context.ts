@@ -62,6 +62,6 @@ function useCommand(): Command {
       const { withCurrentContext } = await loadContexts();
       // In place: the file may be a link into a folder of such files, and keeps its permissions.
       writeFileSync(path, withCurrentContext(contexts.text, name));
-      await printResult(`Commands call ${name} from now on\n`);
+      await printResult(`Switched to context ${name}\n`);
     });
 }

@@ -25,9 +25,10 @@ const LOOK_MS = 250;
 
 export function refuseBoundsOfReads(settings: Settings): void {
   for (const name of OTHERS)
-    if (settings.isFlagGiven(name)) settings.refuse(name, 'a group knows where it is: see flotilla group reset');
+    if (settings.isFlagGiven(name))
+      settings.refuse(name, 'a consumer group tracks its own position; change it with "flotilla group reset"');
   const [, second] = STARTS.filter((name) => settings.isFlagGiven(name));
-  if (second !== undefined) settings.refuse(second, 'a group begins at one place; leave out one of the two');
+  if (second !== undefined) settings.refuse(second, 'a consumer group has one start position; specify only one');
 }
 
 /**
@@ -58,7 +59,7 @@ export async function runMember(client: FlotillaClient, name: string, job: Membe
     {
       concurrency: 1,
       signal: stop.signal,
-      onFailure: (error, { event }) => warn(`event ${event.id} comes again: ${messageOf(error)}`),
+      onFailure: (error, { event }) => warn(`event ${event.id} will be redelivered: ${messageOf(error)}`),
     },
   );
   if (!job.tail) void endWhenDone(group, stop);

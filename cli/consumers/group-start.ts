@@ -13,5 +13,5 @@ export function parseGroupStart(text: string, nowMs = Date.now()): GroupStart {
     return { after: text };
   }
   if (/^\d/.test(text)) return { since: new Date(parsePointInTime(text, nowMs)) };
-  throw new Error(`${JSON.stringify(text)} is neither beginning, end, the id of an event nor a time`);
+  throw new Error(`${JSON.stringify(text)} is not a valid position; use beginning, end, an event id or a time`);
 }

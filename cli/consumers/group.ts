@@ -141,7 +141,7 @@ function setCommand(): Command {
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
-      settings.fail(`name what to change: --${SETTINGS.join(', --')}`);
+      settings.fail(`specify a setting to change: --${SETTINGS.join(', --')}`);
     const changes = await settingsOf(settings);
     await change(settings, name, (client) => client.group(name).set(changes));
   });
@@ -201,7 +201,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['ack timeout', `${group.ackTimeoutMs} ms`],
     ['max deliveries', String(group.maxDeliveries)],
     ['back-off', `${group.backoffMs} ms, up to ${group.backoffMaxMs} ms`],
-    ['max in flight', `${group.maxInFlight}, ${group.maxInFlightPerMember} of each member`],
+    ['max in flight', `${group.maxInFlight}, ${group.maxInFlightPerMember} per consumer`],
   ];
   const members = group.members.map(({ address, inFlight }) => [address, String(inFlight)]);
   const listed = members.length === 0 ? '' : `\n${tableOf([['MEMBER', 'IN FLIGHT'], ...members])}`;

@@ -122,7 +122,7 @@ function setCommand(): Command {
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
-      settings.fail(`name what to change: --${SETTINGS.join(', --')}`);
+      settings.fail(`specify a setting to change: --${SETTINGS.join(', --')}`);
     const changes = { ...(await settingsOf(settings)), url: settings.text('url') };
     await change(settings, name, (client) => client.webhook(name).set(changes));
   });
@@ -174,7 +174,8 @@ function testCommand(): Command {
     checkName(settings, name);
     const attempt = await withClient(settings, (client) => client.webhook(name).test());
     await printResult(settings.flag('json') ? attempt : `${lineOf(attempt)}\n`);
-    if (attempt.status < 200 || attempt.status > 299) throw new Error(`the target of webhook ${name} did not take it`);
+    if (attempt.status < 200 || attempt.status > 299)
+      throw new Error(`the target of webhook ${name} did not accept the test event`);
   });
 }
 
@@ -254,7 +255,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['format', webhook.format],
     ['lag', String(webhook.lag)],
     ['delivered', String(webhook.acknowledged)],
-    ['attempts in vain', String(webhook.redelivered)],
+    ['failed attempts', String(webhook.redelivered)],
     ['parked', String(webhook.parked)],
     ['skipped', String(webhook.skipped)],
     ['timeout', `${webhook.timeoutMs} ms`],

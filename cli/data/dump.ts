@@ -33,7 +33,7 @@ export function dumpCommand(): Command {
     const local = ['data-dir', 'actor-id', 'raft-group'].some((name) => settings.isFlagGiven(name));
     const remote = settings.isFlagGiven('host') || settings.isFlagGiven('port');
     if (local && remote)
-      settings.refuse('data-dir', 'a dump is of a directory or of a node that runs (--host, --port), not of both');
+      settings.refuse('data-dir', 'specify either a data directory or a running node (--host, --port), not both');
     if (remote || (!local && settings.isGiven('host'))) await dumpOverNetwork(settings, through);
     else await dumpDirectory(settings, through);
   });
@@ -50,7 +50,7 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
   const [node, ...others] = await nodesMeant(settings);
   if (node === undefined || others.length > 0) {
     const actors = [node, ...others].map((each) => each?.actor).join(', ');
-    return settings.fail(`the directory holds the nodes of actors ${actors}: say with -A which one is meant`);
+    return settings.fail(`the directory contains actors ${actors}; select one with -A`);
   }
   const stream = streamOf(settings);
   const { dumpNode } = await import('../../src/offline/index.js');
@@ -66,16 +66,13 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
     },
   );
   await output.flush();
-  if (beyondCommit)
-    warn('the last events are beyond what this node knew to be committed: compare them with another node');
-  if (leftOut)
-    warn(
-      'the node holds later events that it did not know to be committed; they are left out, and --through takes them',
-    );
+  if (beyondCommit) warn("the last events are past this node's commit index; compare them with another node");
+  if (leftOut) warn("omitted the events past this node's commit index; use --through to include them");
 }
 
 async function dumpOverNetwork(settings: Settings, through: DumpEnd | undefined): Promise<void> {
-  if (settings.text('host')?.includes(',') === true) settings.refuse('host', 'a dump is of one node: name one');
+  if (settings.text('host')?.includes(',') === true)
+    settings.refuse('host', 'a dump reads a single node; specify one host');
   await withReader(settings, (client) => dumpNode(client, streamOf(settings), through));
 }
 

@@ -47,7 +47,7 @@ export function restoreCommand(): Command {
     const isNew = into === undefined;
     if (!isNew)
       for (const name of ['data-dir', 'actor-id', 'advertise', 'verify-only']) refuseBesideInto(settings, name);
-    if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'it goes only with --into');
+    if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'requires --into');
     if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
     else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
   });
@@ -66,7 +66,7 @@ async function verify(backup: string, settings: Settings): Promise<number> {
       settings.flag('json')
         ? { ...found.backup, damages: found.damages }
         : isWhole
-          ? `${directory} is whole: ${eventsText(found.backup)}, ${sizeText(bytes)}, up to commit index ${lastIndex}\n`
+          ? `${directory} is valid: ${eventsText(found.backup)}, ${sizeText(bytes)}, up to commit index ${lastIndex}\n`
           : `${found.damages.join('\n')}\n`,
     );
     if (!isWhole) exit = EXIT.failed;
@@ -75,7 +75,8 @@ async function verify(backup: string, settings: Settings): Promise<number> {
 }
 
 function refuseBesideInto(settings: Settings, name: string): void {
-  if (settings.isFlagGiven(name)) settings.refuse(name, 'it does not go with --into, which is about a running cluster');
+  if (settings.isFlagGiven(name))
+    settings.refuse(name, 'cannot be combined with --into, which restores into a running cluster');
 }
 
 async function restoreStream(backupDirectory: string, stream: string, settings: Settings): Promise<void> {
@@ -92,12 +93,12 @@ async function restoreStream(backupDirectory: string, stream: string, settings: 
   await printResult(
     settings.flag('json')
       ? restored
-      : `Stream ${stream} holds ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}.\n`,
+      : `Stream ${stream} contains ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}.\n`,
   );
 }
 
 async function restore(backupDirectory: string, settings: Settings): Promise<void> {
-  const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': say which node is to be made');
+  const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to create');
   const point = pointIn(settings);
   const dataDir = dataDirOf(settings);
   const address = settings.checkedText('advertise', parseAddress);
@@ -130,6 +131,6 @@ function reportOf({ directory, clusterId, streams }: Restored, dataDir: string, 
 ${lines.join('')}
 What to do next:
 1. Start it: flotilla -d ${dataDir} -A ${actor} …
-2. Start further nodes on empty directories, with this one as --peer-addr.
+2. Start additional nodes on empty directories, with this one as --peer-addr.
 `;
 }

@@ -46,7 +46,7 @@ function textOf({ path, groups, damages, notes }: Verification): string {
     .map((remedy) => `  ${remedy}: ${REMEDIES[remedy]}\n`)
     .join('');
   return (
-    `${path}: ${damages.length} damages (what could be read: ` +
+    `${path}: ${damages.length} problems (readable: ` +
     `${held})\n${damages.map(damageText).join('')}${remarks}What to do:\n${remedies}`
   );
 }
@@ -62,11 +62,11 @@ function damageText({ file, records, what, remedy }: Damage): string {
 }
 
 const REMEDIES: Readonly<Record<Remedy, string>> = {
-  start: 'start the node: it makes this again from what is left.',
+  start: 'start the node: it rebuilds this from the remaining data.',
   refetch:
-    'start the node: it votes and serves the rest. In a cluster it has what is damaged from another member. A ' +
-    'cluster of one refuses it: restore a backup, or go on without these records.',
+    'start the node: it votes and serves the intact records. In a cluster, it repairs the corrupt records from ' +
+    'another member. A single node cannot serve them: restore a backup, or continue without them.',
   replace:
-    'the node must not vote with this. In a cluster: start it, and it begins anew with what the others have. A ' +
-    'cluster of one: put back what is missing, or restore a backup.',
+    'the node must not vote with this data. In a cluster, start it and it resyncs from its peers. ' +
+    'On a single node, put back the missing files or restore a backup.',
 };

@@ -57,7 +57,7 @@ export function consumeCommand(): Command {
     if (group !== undefined) refuseBoundsOfReads(settings);
     if (job.channel !== undefined) refuseFilter(settings);
     if (job.channel !== undefined && group !== undefined)
-      settings.refuse('channel', 'a group has a filter of its own; leave out one of the two');
+      settings.refuse('channel', 'cannot be combined with a consumer group, which has its own filter');
     process.exitCode = await withReader(settings, (client) =>
       group === undefined ? runConsume(client, job, new Output()) : runMember(client, group, job, new Output()),
     );
@@ -104,17 +104,17 @@ function refuseContradictions(settings: Settings, job: ConsumeJob): void {
   const { fromNow = false, nonDurable = false, latest = false } = job;
   const given = (value: unknown): boolean => value !== undefined;
   const contradictions: readonly (readonly [holds: boolean, option: string, why: string])[] = [
-    [given(startAfter) && given(startAt), 'start-at', 'give either --start-after or --start-at'],
-    [given(endBefore) && given(endAt) && !latest, 'end-at', 'give either --end-before or --end-at'],
-    [tail && given(endBefore), 'end-before', 'a tail has no end; leave out one of the two'],
-    [tail && given(endAt), 'end-at', 'a tail has no end; leave out one of the two'],
-    [tail && given(until), 'until', 'a tail has no end; leave out one of the two'],
-    [tail && backwards, 'backwards', 'a tail goes forward; leave out one of the two'],
-    [backwards && last > 0, 'last', '--backwards goes with --limit instead'],
-    [fromNow && !tail, 'from-now', 'it goes with --tail'],
-    [nonDurable && !tail, 'non-durable', 'it goes with --tail'],
+    [given(startAfter) && given(startAt), 'start-at', 'specify either --start-after or --start-at'],
+    [given(endBefore) && given(endAt) && !latest, 'end-at', 'specify either --end-before or --end-at'],
+    [tail && given(endBefore), 'end-before', 'cannot be combined with --tail'],
+    [tail && given(endAt), 'end-at', 'cannot be combined with --tail'],
+    [tail && given(until), 'until', 'cannot be combined with --tail'],
+    [tail && backwards, 'backwards', 'cannot be combined with --tail'],
+    [backwards && last > 0, 'last', 'cannot be combined with --backwards; use --limit instead'],
+    [fromNow && !tail, 'from-now', 'requires --tail'],
+    [nonDurable && !tail, 'non-durable', 'requires --tail'],
     [fromNow && latest, 'latest', 'cannot be combined with --from-now, which skips existing events'],
-    [fromNow && last > 0, 'last', 'nothing comes before --from-now; leave out one of the two'],
+    [fromNow && last > 0, 'last', 'cannot be combined with --from-now'],
   ];
   for (const [holds, option, why] of contradictions) if (holds) settings.refuse(option, why);
 }
@@ -149,14 +149,14 @@ export async function runConsume(client: FlotillaClient, job: ConsumeJob, output
 function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' | 'onReconnect'> {
   let told = false;
   return {
-    onDropped: (count) => warn(`${count} events that are not stored were dropped: the output is too slow`),
+    onDropped: (count) => warn(`dropped ${count} non-durable events because the output is too slow`),
     onStarted: ({ confirmed }) => {
       if (!confirmed && !job.tail)
         warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
     },
     onReconnect: (cause) => {
       // Once is news; each further attempt of a long outage is not.
-      if (!told && job.tail) warn(`the read broke off and goes on by itself: ${cause.message}`);
+      if (!told && job.tail) warn(`the read was interrupted and will resume automatically: ${cause.message}`);
       told = true;
     },
   };

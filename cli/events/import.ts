@@ -105,8 +105,8 @@ class ImportRun {
     }
     if (this.lostParents > 0)
       warn(
-        `${this.lostParents} events lost their parent: it is not among the events before them (--keep-parents ` +
-          'keeps the ids as they are)',
+        `${this.lostParents} events lost their parent id because the parent is not earlier in the import; ` +
+          'use --keep-parents to keep the original ids',
       );
     if (failure !== undefined) {
       if (this.client !== undefined) note(this.calls.soFar());

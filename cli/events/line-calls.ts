@@ -69,10 +69,13 @@ export class LineCalls<Answer> {
 
   /** Which lines are there, and which may be. */
   soFar(): string {
-    const known = this.appended === 0 ? 'no event is' : `${this.appended} events, up to line ${this.lastLine}, are`;
+    const known = this.appended === 0 ? 'no events were' : `${this.appended} events, up to line ${this.lastLine}, were`;
     const [from, to] = [this.underWay[0]?.lineNumber, this.underWay.at(-1)?.lineNumber];
-    const unknown = from === to ? `that of line ${to} may be` : `those of lines ${from} to ${to} may be`;
-    return `${known} appended${to === undefined ? '' : `; ${unknown}, or not`}; nothing after that`;
+    const unknown = from === to ? `line ${to}` : `lines ${from} to ${to}`;
+    return (
+      `${known} appended${to === undefined ? '' : `; ${unknown} may or may not have been appended`}; ` +
+      'nothing after that'
+    );
   }
 }
 

@@ -127,7 +127,7 @@ export function jsonText(line: Uint8Array, field: string): string | undefined {
   try {
     text = utf8.decode(line);
   } catch (error) {
-    throw new FlotillaError('INVALID_ARGUMENT', `${field}: it is not UTF-8`, { cause: error });
+    throw new FlotillaError('INVALID_ARGUMENT', `${field}: is not UTF-8`, { cause: error });
   }
   return text.trim() === '' ? undefined : text;
 }

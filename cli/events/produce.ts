@@ -69,20 +69,20 @@ function jobOf(settings: Settings): ProduceJob {
   const namespace = settings.text('namespace');
   const parentId = settings.text('parent');
   if (settings.isFlagGiven('stdin') && settings.isFlagGiven('ndjson'))
-    settings.refuse('ndjson', 'it does not go with --stdin: write one of them');
+    settings.refuse('ndjson', 'cannot be combined with --stdin');
   if (source !== 'arguments' && settings.isFlagGiven('data'))
-    settings.refuse('data', 'it does not go with --stdin or --ndjson');
+    settings.refuse('data', 'cannot be combined with --stdin or --ndjson');
   if (source === 'ndjson' && parentId !== undefined)
-    settings.refuse('parent', 'it does not go with --ndjson: write "parentId" into the events');
+    settings.refuse('parent', 'cannot be combined with --ndjson; set "parentId" in each event');
   if (namespace === undefined && source !== 'ndjson')
-    settings.refuse('namespace', 'it is missing: say where the events belong, such as -n /orders');
+    settings.refuse('namespace', 'is required; specify a namespace, such as -n /orders');
   settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
   settings.checkedText('parent', (text) => parseEventId(text, 'parent'));
   const data = source === 'arguments' ? settings.list('data') : undefined;
   const conditions = conditionsOf(settings, source);
   const nonDurable = settings.flag('non-durable');
   if (nonDurable && conditions.expectNone !== undefined)
-    settings.refuse('if-none', 'it does not go with --non-durable');
+    settings.refuse('if-none', 'cannot be combined with --non-durable');
   return { source, namespace, parentId, data, conditions, nonDurable };
 }
 
@@ -90,10 +90,10 @@ function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendO
   const globs = settings.list('if-none');
   const after = settings.checkedText('after', (text) => parseEventId(text, 'after'));
   if (globs === undefined) {
-    if (after !== undefined) settings.refuse('after', 'it goes with --if-none');
+    if (after !== undefined) settings.refuse('after', 'requires --if-none');
     return {};
   }
-  if (source !== 'arguments') settings.refuse('if-none', 'it does not go with --stdin or --ndjson');
+  if (source !== 'arguments') settings.refuse('if-none', 'cannot be combined with --stdin or --ndjson');
   settings.checked('if-none', () => compileNamespaces({ globs }));
   return { expectNone: globs, after };
 }
@@ -130,7 +130,8 @@ class ProduceRun {
       throw error;
     }
     if (this.stop.signal.aborted) {
-      const ofArguments = this.acknowledged === 0 ? 'the events may be appended, or not' : 'the events are appended';
+      const ofArguments =
+        this.acknowledged === 0 ? 'the events may or may not have been appended' : 'the events were appended';
       note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
       return EXIT.interrupted;
     }
@@ -179,7 +180,8 @@ class ProduceRun {
     for (const { namespace } of events) if (this.namespaces.size < 2) this.namespaces.add(namespace);
     if (receipt === undefined) return;
     const { length } = receipt.deadLetters;
-    if (length > 0) note(`${length} of them are dead letters: consume --json -n '/$dead/**' says why`);
+    if (length > 0)
+      note(`${length} of them are dead letters; for the reasons, run: flotilla consume --json -n '/$dead/**'`);
     await this.output.write(`${receipt.ids().join('\n')}\n`);
     await this.output.flush();
   }

@@ -37,7 +37,7 @@ export function traceCommand(): Command {
       await output.write(`${line}\n`);
     }
     await output.flush();
-    if (trace.truncated) warn(`there is more than these ${trace.events.length} events`);
+    if (trace.truncated) warn(`the trace was truncated after ${trace.events.length} events`);
   });
 }
 

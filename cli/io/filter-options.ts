@@ -37,7 +37,7 @@ export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-
 /** A channel says which events are meant. */
 export function refuseFilter(settings: Settings): void {
   for (const name of FILTER_OPTIONS)
-    if (settings.isGiven(name)) settings.refuse(name, '--channel says which events; leave out one of the two');
+    if (settings.isGiven(name)) settings.refuse(name, 'cannot be combined with --channel, which has its own filter');
 }
 
 /** What channels and groups say of their filters. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 /** What Node puts in the place of bytes that are not UTF-8. */
 const REPLACEMENT = '\ufffd';
 
-const ADVICE = 'is not UTF-8, and can only be read as it is from standard input: see flotilla produce --stdin';
+const ADVICE = 'is not UTF-8; pass binary data on standard input with flotilla produce --stdin';
 
 /**
  * Why a command line can't be taken: it, or a variable of ours, has bytes that are not UTF-8, for which Node hands out

@@ -236,7 +236,7 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
 export async function authorityOf(settings: Settings) {
   const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
   const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readFileSync(path, 'utf8')));
-  if (key === undefined) return settings.missing('cluster-key', ': name the file that the nodes have');
+  if (key === undefined) return settings.missing('cluster-key', ': specify the key file that the nodes use');
   return new CertificateAuthority(key.authorityKey);
 }
 
@@ -263,7 +263,7 @@ export async function withReader<Result>(...args: Parameters<typeof withClient<R
     return await withClient(...args);
   } catch (error) {
     if (!(error instanceof FlotillaError) || ERRORS[error.code].exit !== ERRORS.OUTCOME_UNKNOWN.exit) throw error;
-    throw new FlotillaError('UNREACHABLE', `no node has answered: ${error.message}`, { cause: error });
+    throw new FlotillaError('UNREACHABLE', `no node responded: ${error.message}`, { cause: error });
   }
 }
 
@@ -298,6 +298,6 @@ export async function nodesMeant(settings: Settings): Promise<StoppedNodeAddress
   if (actor !== undefined) return [{ dataDir, actor }];
   const { nodesIn } = await import('../../src/offline/index.js');
   const actors = await nodesIn(dataDir);
-  if (actors.length === 0) settings.fail(`${dataDir} holds no node: look at --data-dir`);
+  if (actors.length === 0) settings.fail(`${dataDir} contains no node data; check --data-dir`);
   return actors.map((found) => ({ dataDir, actor: found }));
 }

@@ -171,7 +171,7 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
     const timeoutMs = LIMITS.shutdownMs + STOP_SLACK_MS;
     const hasStopped = await Promise.race([node.stop(reason).then(() => true), sleep(timeoutMs, false)]);
     if (hasStopped) return EXIT.success;
-    log.error({}, `the node did not stop within ${timeoutMs} ms and is ended`);
+    log.error({}, `the node did not stop within ${timeoutMs} ms; forcing exit`);
     return EXIT.failed;
   } catch (error) {
     return failed(logging, error);
@@ -181,7 +181,7 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
 /** The node ended by itself, which it does only where going on could break a promise. */
 function failed(logging: Logging, error: unknown): number {
   logging.fatal(fieldsOf(error), 'the node stopped');
-  tellError(`the node stopped: ${messageOf(error ?? 'no reason is known')}`);
+  tellError(`the node stopped: ${messageOf(error ?? 'unknown reason')}`);
   return EXIT.failed;
 }
 
@@ -197,8 +197,8 @@ function codeOf(error: unknown): unknown {
 /** A defect leaves the state unknown: nothing may be acknowledged from it, so the process ends at once. */
 function endOnDefects(logging: Logging): void {
   process.on('uncaughtException', (error: unknown) => {
-    logging.fatal({ error }, 'a defect ended the node');
-    tellError(`a defect ended the node: ${messageOf(error)}; the log has the details`);
+    logging.fatal({ error }, 'an internal error stopped the node');
+    tellError(`an internal error stopped the node: ${messageOf(error)}; the log has the details`);
     process.exit(EXIT.failed);
   });
 }
@@ -218,15 +218,15 @@ function renewOnHangUp(
     try {
       if (logsToFile) logging.reopen();
     } catch (error) {
-      logging.logger('node').error({ error }, "the log file can't be opened anew; the old one stays in use");
+      logging.logger('node').error({ error }, 'failed to reopen the log file; still using the old one');
     }
     renewCertificates();
   };
 }
 
 const START_FAILURES: Readonly<Record<string, string>> = {
-  EACCES: 'this user may not do that: check the owner and permissions of --data-dir',
-  EPERM: 'this user may not do that: check the owner and permissions of --data-dir',
+  EACCES: 'permission denied: check the owner and permissions of --data-dir',
+  EPERM: 'permission denied: check the owner and permissions of --data-dir',
   EROFS: 'the file system is read-only: choose another --data-dir',
   ENOSPC: 'the disk is full: free space or choose another --data-dir',
   ENOTDIR: '--data-dir must be a directory',

@@ -31,7 +31,7 @@ export function stopRequest(onHangUp?: () => void): Promise<string> {
     process.on('SIGINT', onSignal);
     process.on('SIGHUP', onHangUp ?? onSignal);
     process.on('disconnect', () => resolve('the process that started this node closed its channel'));
-    if (startedByNpm()) watchParent(() => resolve('npm, which started this node, has ended'));
+    if (startedByNpm()) watchParent(() => resolve('npm, which started this node, has exited'));
   });
 }
 

@@ -94,7 +94,7 @@ function deleteCommand(): Command {
 /** Ends the command unless somebody says that it is meant. */
 async function requireConsent(settings: Settings, question: string): Promise<void> {
   if (settings.flag('yes')) return;
-  if (!process.stdin.isTTY) settings.missing('yes', ': what is deleted is gone for good');
+  if (!process.stdin.isTTY) settings.missing('yes', ': deletion is permanent');
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   try {
     const answer = await new Promise<string>((resolve) => {
@@ -123,7 +123,7 @@ function showCommand(): Command {
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
     const ask = (client: FlotillaClient): Promise<StreamInfo> =>
-      withProgress('asking for the stream', () => client.stream());
+      withProgress('fetching the stream', () => client.stream());
     await print(settings, await withReader(settings, ask, streamNamed(settings, name)));
   });
 }
@@ -161,7 +161,7 @@ function setCommand(): Command {
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
     if (!CHANGES.some((change) => settings.isGiven(change)))
-      settings.fail(`name what to change: --${CHANGES.join(', --')}`);
+      settings.fail(`specify a setting to change: --${CHANGES.join(', --')}`);
     const changes = {
       ...settingsOf(settings),
       schemas: await schemasOf(settings),
@@ -208,7 +208,7 @@ function boundOf(
   if (text === undefined || text === 'none') return text === undefined ? undefined : null;
   const value = parseQuantity(text, units);
   if (value !== undefined && value >= 1 && Number.isSafeInteger(value)) return value;
-  return settings.refuse(name, `${JSON.stringify(text)} is neither ${what}, above 0, nor none`);
+  return settings.refuse(name, `${JSON.stringify(text)} is not valid; expected ${what}, above 0, or none`);
 }
 
 async function schemasOf(settings: Settings): Promise<Record<string, EventSchema | null>> {
@@ -218,7 +218,7 @@ async function schemasOf(settings: Settings): Promise<Record<string, EventSchema
     const [glob, file] = [text.slice(0, equals), text.slice(equals + 1)];
     if (equals < 1 || file === '') settings.refuse('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
     settings.checked('schema', () => compileGlob(glob));
-    if (schemas.has(glob)) settings.refuse('schema', `${JSON.stringify(glob)} is there twice`);
+    if (schemas.has(glob)) settings.refuse('schema', `${JSON.stringify(glob)} appears twice`);
     schemas.set(glob, file === 'none' ? null : await schemaIn(settings, file));
   }
   return Object.fromEntries(schemas);
@@ -229,13 +229,12 @@ async function schemaIn(settings: Settings, file: string): Promise<EventSchema> 
     const text = jsonText(await readFile(file), file) ?? '';
     const schema: unknown = JSON.parse(text);
     const repeated = repeatedKey(text);
-    if (repeated !== undefined)
-      throw new Error(`the key ${JSON.stringify(repeated)} is there twice, and only one could count`);
+    if (repeated !== undefined) throw new Error(`duplicate key ${JSON.stringify(repeated)}`);
     // "null" in a request removes a schema.
-    if (schema === null) throw new Error('it is null; write none in place of the file to remove the schema');
+    if (schema === null) throw new Error('the schema is null; to remove a schema, use none as the file name');
     return schema as EventSchema;
   } catch (error) {
-    return settings.refuse('schema', `${file} holds no schema: ${messageOf(error)}`);
+    return settings.refuse('schema', `${file} is not a valid schema: ${messageOf(error)}`);
   }
 }
 

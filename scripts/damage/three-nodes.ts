@@ -97,7 +97,7 @@ class Round {
     await this.requireWhole(node);
     if (applied !== 'damaged') return 'no damage';
     const log = readFileSync(node.logPath, 'utf8').slice(logBegin);
-    if (log.includes('asks the others')) return 'began anew';
+    if (log.includes('rejoining the cluster')) return 'began anew';
     return log.includes('was rebuilt') ? 'rebuilt a segment' : 'went on';
   }
 

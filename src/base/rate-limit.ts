@@ -16,8 +16,8 @@ export function parseRateLimits(texts: readonly string[]): RateLimit[] {
       if (kind !== undefined) action = ACTIONS.find((each) => each === kind);
       if (matched === undefined || action === undefined)
         throw new Error(
-          `${JSON.stringify(term)} is no limit such as append=10000/s, read=600/m or read=9000/h:global; ` +
-            `what is limited is one of ${ACTIONS.join(', ')}`,
+          `${JSON.stringify(term)} is not a valid rate limit; use a form such as append=10000/s, ` +
+            `read=600/m or read=9000/h:global with one of these actions: ${ACTIONS.join(', ')}`,
         );
       const limit = { action, amount: Number(amount), per: per as RateLimit['per'] };
       return scope === undefined ? limit : { ...limit, isGlobal: true };

@@ -221,7 +221,7 @@ function checked(permissions: readonly Grant[]): proto.Permission[] {
 }
 
 function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
-  if (account === undefined) throw new FlotillaError('INTERNAL', 'the node has told nothing of the account');
+  if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
   const { name, permissions, rateLimits, createdMs } = account;
   // A newer node may know of further actions.
   const known = permissions.map(({ actions, ...rest }) => ({

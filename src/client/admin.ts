@@ -95,7 +95,7 @@ export async function createStream(
   const { replicas, signal: _, ...settings } = options;
   const request = { stream: name, replicas: replicasOf(replicas), settings: streamChangesToProto(settings) };
   const { stream } = await askInTurn(context, STREAM, 'createStream', request, { signal: signalOf(options) });
-  if (stream === undefined) throw new FlotillaError('INTERNAL', 'the node has told nothing of the stream');
+  if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
   return stream;
 }
 
@@ -111,7 +111,7 @@ export async function deleteStream(context: ClientContext, name: string, options
 }
 
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
-  if (stream === undefined) throw new FlotillaError('INTERNAL', 'the node has told nothing of the stream');
+  if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
   const { name, incarnation, settings, firstId, lastId, logTimeMs: _, replicas, ...counts } = stream;
   return {
     name,
@@ -176,7 +176,7 @@ function schemaText(glob: string, schema: EventSchema | null): string {
   if (schema === null) return '';
   const field = `schemas[${JSON.stringify(glob)}]`;
   if (typeof schema !== 'boolean' && (typeof schema !== 'object' || Array.isArray(schema)))
-    throw invalidArgument(`${field}: a schema is an object, true or false, and null removes it`);
+    throw invalidArgument(`${field}: must be an object, true or false, or null to remove the schema`);
   try {
     return JSON.stringify(schema);
   } catch (cause) {

@@ -8,29 +8,29 @@ type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
  * its name.
  */
 export function checkOptions(options: unknown, kinds: Readonly<Record<string, Kind>>, field = 'options'): void {
-  if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: it must be an object`);
+  if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: must be an object`);
   for (const name in kinds) {
     const kind = kinds[name];
     const value: unknown = Reflect.get(options, name);
     if (value === undefined || (kind === 'signal' ? isSignal(value) : typeof value === kind && value !== null))
       continue;
-    throw invalidArgument(`${name}: it must be ${kind === 'signal' ? 'an AbortSignal' : `a value of type ${kind}`}`);
+    throw invalidArgument(`${name}: must be ${kind === 'signal' ? 'an AbortSignal' : `a value of type ${kind}`}`);
   }
 }
 
 export function checkText(value: unknown, field: string): asserts value is string {
-  if (typeof value !== 'string') throw invalidArgument(`${field}: it must be a string`);
+  if (typeof value !== 'string') throw invalidArgument(`${field}: must be a string`);
 }
 
 export function checkTexts(values: unknown, field: string): void {
-  if (!Array.isArray(values)) throw invalidArgument(`${field}: it must be an array`);
+  if (!Array.isArray(values)) throw invalidArgument(`${field}: must be an array`);
   for (const [position, value] of values.entries()) checkText(value, `${field}[${position}]`);
 }
 
 /** `min` is 0 where no actor has to be named. */
 export function checkActor(value: unknown, field: string, min: 0 | 1 = 1): void {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= LIMITS.actorIdMax) return;
-  throw invalidArgument(`${field}: ${String(value)} is no actor id from ${min} to ${LIMITS.actorIdMax}`);
+  throw invalidArgument(`${field}: ${String(value)} is not a valid actor id; use ${min} to ${LIMITS.actorIdMax}`);
 }
 
 /** One of another realm is none of our AbortSignal, and does as well. */

@@ -63,6 +63,6 @@ export async function channelsOf(context: ClientContext, options: CallOptions): 
 }
 
 function infoOf({ channel }: proto.GetChannelResponse): ChannelInfo {
-  if (channel?.filter === undefined) throw new FlotillaError('INTERNAL', 'the node answered without a channel');
+  if (channel?.filter === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a channel');
   return { name: channel.name, ...filterInfoFrom(channel.filter) };
 }

@@ -96,6 +96,6 @@ async function exchanged(call: Call, sending: Promise<void>): Promise<proto.Rest
     return undefined;
   });
   await Promise.all([sending, receiving]);
-  if (answer === undefined) throw new FlotillaError('OUTCOME_UNKNOWN', 'the node has ended the call without an answer');
+  if (answer === undefined) throw new FlotillaError('OUTCOME_UNKNOWN', 'the node ended the call without a response');
   return answer;
 }

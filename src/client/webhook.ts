@@ -174,7 +174,7 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {
   if (word === undefined || words.includes(word)) return word === undefined ? 0 : words.indexOf(word) + 1;
-  throw invalidArgument(`${name}: ${String(word)} is not known; write ${words.join(' or ')}`);
+  throw invalidArgument(`${name}: ${String(word)} is not known; use ${words.join(' or ')}`);
 }
 
 function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {
@@ -198,5 +198,5 @@ function attemptFrom({ atMs, ...attempt }: proto.WebhookAttempt): WebhookAttempt
 }
 
 function incomplete(): FlotillaError {
-  return new FlotillaError('INTERNAL', 'the node answered without a webhook, or its settings');
+  return new FlotillaError('INTERNAL', 'the node responded without a webhook or its settings');
 }

@@ -56,7 +56,9 @@ export class AwayReconciler extends LeaderLoop {
     );
     logger.info(
       { member: actor },
-      wasAway ? 'a member is back: it takes its share of the streams' : 'a member is away: others take its replicas',
+      wasAway
+        ? 'a member is reachable again; rebalancing streams'
+        : 'a member is unreachable; moving its replicas to other members',
     );
     return 'done';
   }
@@ -69,7 +71,7 @@ export class AwayReconciler extends LeaderLoop {
     const back = awaited.filter((actor) => !unreachable.includes(actor));
     if (back.length === 0) return 'later';
     await cluster.balance({ unreachable });
-    logger.info({ members: back }, 'members that held moves back can be reached: the streams are balanced again');
+    logger.info({ members: back }, 'members that blocked replica moves are reachable again; rebalancing streams');
     return 'done';
   }
 }

@@ -62,7 +62,7 @@ export class ClusterReconciler extends LeaderLoop {
     await cluster.group.execute(command);
     if (command.kind === 'member-address') {
       const { actor, address } = command.content;
-      logger.info({ member: actor, address }, 'a member has another address');
+      logger.info({ member: actor, address }, "a member's address changed");
     }
     return 'done';
   }

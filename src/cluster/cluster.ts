@@ -137,7 +137,7 @@ export class Cluster {
     try {
       await (seat.actor === this.group.self ? this.selfHasLeft(late.signal) : this.hasLeft(seat, late.signal));
     } catch (cause) {
-      const message = `actor ${seat.actor} is being taken out, which has not ended; look at the cluster's status`;
+      const message = `the removal of actor ${seat.actor} is still in progress; check "flotilla cluster status"`;
       throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
     } finally {
       timer.cancel();

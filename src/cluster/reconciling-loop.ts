@@ -99,7 +99,7 @@ export abstract class ReconcilingLoop {
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       // Another change is under way, a majority is away, or another node leads by now.
-      this.loop.logger.debug({ reason: error.message }, 'the cluster could not be brought in line yet');
+      this.loop.logger.debug({ reason: error.message }, 'failed to reconcile the cluster; will retry');
       return 'later';
     }
   }

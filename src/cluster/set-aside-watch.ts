@@ -83,15 +83,15 @@ export class SetAsideWatch extends ReconcilingLoop {
 function warningOf(path: string, streams: readonly string[] | undefined): string {
   if (streams?.length === 0)
     return (
-      `${path} takes disk space until you remove it: each of its streams has had a majority since, or is in the ` +
-      `cluster no more; ${GUIDE}`
+      `${path} uses disk space until you remove it; ` +
+      `each of its streams has regained a majority or was deleted; ${GUIDE}`
     );
   const keep = `keep ${path}: it may hold the only copy of acknowledged events`;
-  if (streams === undefined) return `${keep}, and this node can't tell yet of which streams; ${GUIDE}`;
+  if (streams === undefined) return `${keep}; the affected streams are not known yet; ${GUIDE}`;
   const named = streams.slice(0, LIMITS.streamsInWarning);
-  const more = streams.length > named.length ? ` and ${streams.length - named.length} more, which the log names` : '';
+  const more = streams.length > named.length ? ` and ${streams.length - named.length} more (see the log)` : '';
   return (
-    `${keep} of these streams, of which no majority answers: ${named.join(', ')}${more}. Where that lasts although ` +
-    `all members run, rescue their events; ${GUIDE}`
+    `${keep} of these streams, which have no reachable majority: ` +
+    `${named.join(', ')}${more}. If this persists while all members are running, rescue their events; ${GUIDE}`
   );
 }

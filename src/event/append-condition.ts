@@ -39,7 +39,7 @@ export interface LastEvent {
 export function compileConditions(conditions: readonly ConditionTerms[]): AppendCondition[] {
   if (conditions.length > LIMITS.appendConditions)
     throw invalidArgument(
-      `conditions: ${conditions.length} are more than the ${LIMITS.appendConditions} that an append may have`,
+      `conditions: ${conditions.length} conditions exceed the limit of ${LIMITS.appendConditions} per append`,
     );
   return conditions.map((terms, at) => compileCondition(terms, `conditions[${at}]`));
 }
@@ -48,11 +48,11 @@ function compileCondition(terms: ConditionTerms, field: string): AppendCondition
   const { globs, exclude = [], types = [], after } = terms;
   const { length } = globs;
   if (length < 1 || length > LIMITS.conditionGlobs)
-    throw invalidArgument(`${field}.globs: ${length} patterns; give 1 to ${LIMITS.conditionGlobs}`);
+    throw invalidArgument(`${field}.globs: ${length} patterns; specify 1 to ${LIMITS.conditionGlobs}`);
   const others = exclude.length + types.length;
   if (others > LIMITS.filterTerms)
-    throw invalidArgument(`${field}: ${others} exclusions and types are more than ${LIMITS.filterTerms}`);
-  if (types.includes('')) throw invalidArgument(`${field}.types: one is empty; leave it out`);
+    throw invalidArgument(`${field}: ${others} exclusions and types exceed the limit of ${LIMITS.filterTerms}`);
+  if (types.includes('')) throw invalidArgument(`${field}.types: must not contain an empty type`);
   return {
     terms,
     namespaces: compileNamespaces({ globs, exclude }, `${field}.`),

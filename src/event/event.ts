@@ -25,7 +25,7 @@ export function formatEventId(id: EventId): string {
 export function parseEventId(text: string, field: string): EventId {
   const short = SHORT_FORM.exec(text);
   if (short === null && !LONG_FORM.test(text)) {
-    throw refused(text, field, 'write its 25 digits or counter.actor, such as 12345.7');
+    throw refused(text, field, 'expected 25 digits or counter.actor, such as 12345.7');
   }
   const counterValue = Number(short?.[1] ?? text.slice(0, COUNTER_DIGITS));
   const actorValue = Number(short?.[2] ?? text.slice(COUNTER_DIGITS));
@@ -89,7 +89,7 @@ export function checkDataSize(bytes: number, limits: EventLimits, field: string)
   if (bytes <= limits.eventDataBytes) return;
   throw new FlotillaError(
     'MESSAGE_TOO_LARGE',
-    `${field}.data: ${bytes} bytes are more than the ${limits.eventDataBytes} that this node takes (--max-event-bytes)`,
+    `${field}.data: ${bytes} bytes exceed this node's limit of ${limits.eventDataBytes} (--max-event-bytes)`,
   );
 }
 
@@ -105,8 +105,8 @@ export function checkAttributes(attributes: EventAttributes, field: string): voi
   }
   if (bytes > LIMITS.attributeBytes) {
     throw invalidArgument(
-      `${field}: type, contentType and metadata take ${bytes} bytes together, more than the ` +
-        `${LIMITS.attributeBytes} that an event may have`,
+      `${field}: type, contentType and metadata total ${bytes} bytes, ` +
+        `which exceeds the limit of ${LIMITS.attributeBytes} per event`,
     );
   }
 }
@@ -114,8 +114,8 @@ export function checkAttributes(attributes: EventAttributes, field: string): voi
 function textLength(text: string, field: string, part: string): number {
   const bytes = utf8Length(text);
   if (bytes === undefined)
-    throw invalidArgument(`${field}.${part}: it holds a lone surrogate, which is not Unicode text`);
-  if (text.includes('\0')) throw invalidArgument(`${field}.${part}: it holds a NUL character`);
+    throw invalidArgument(`${field}.${part}: contains a lone surrogate, which is not Unicode text`);
+  if (text.includes('\0')) throw invalidArgument(`${field}.${part}: contains a NUL character`);
   return bytes;
 }
 

@@ -99,7 +99,7 @@ function parseGlob(pattern: string, field: string): GlobToken[] {
       if (at >= characters.length) tokens.push({ kind: 'star' });
     } else if (character === '[') {
       const end = classEnd(characters, at);
-      if (end === undefined) throw refused(pattern, field, at, 'this "[" opens a class that has no member or no "]"');
+      if (end === undefined) throw refused(pattern, field, at, 'the character class is empty or has no closing "]"');
       tokens.push(parseClass(characters.slice(at + 1, end)));
       at = end;
     } else if (character === '*') tokens.push({ kind: 'star' });
@@ -111,11 +111,11 @@ function parseGlob(pattern: string, field: string): GlobToken[] {
 
 function checkText(pattern: string, field: string): void {
   const refusal = (why: string): FlotillaError => invalidArgument(`${field}: the glob ${excerpt(pattern)} ${why}`);
-  if (pattern === '') throw refusal('is empty at character 1: write "/**/*" for everything');
+  if (pattern === '') throw refusal('is empty at character 1; use "/**/*" to match everything');
   const bytes = pattern.length > LIMITS.globBytes ? pattern.length : utf8Length(pattern);
-  if (bytes === undefined) throw refusal('holds a lone surrogate, which is not Unicode text');
+  if (bytes === undefined) throw refusal('contains a lone surrogate, which is not Unicode text');
   if (bytes > LIMITS.globBytes) throw refusal(`is longer than ${LIMITS.globBytes} bytes`);
-  if (pattern.includes('\0')) throw refusal(`holds a NUL character at character ${[...pattern].indexOf('\0') + 1}`);
+  if (pattern.includes('\0')) throw refusal(`contains a NUL character at character ${[...pattern].indexOf('\0') + 1}`);
 }
 
 /** Two stars are a whole component or an error. */
@@ -129,7 +129,7 @@ function checkRecursive(characters: readonly string[], at: number, pattern: stri
 }
 
 function refused(pattern: string, field: string, at: number, why: string): FlotillaError {
-  return invalidArgument(`${field}: the glob ${excerpt(pattern)} is wrong at character ${at + 1}: ${why}`);
+  return invalidArgument(`${field}: the glob ${excerpt(pattern)} is invalid at character ${at + 1}: ${why}`);
 }
 
 /** Position of the `]` that ends the class which opens at `start`. Its first member may be a `]` itself. */

@@ -21,15 +21,15 @@ export function namespaceProblem(namespace: string): string | undefined {
   if (namespace.length > LIMITS.namespaceBytes) return tooLong(namespace);
   if (isSystemNamespace(namespace)) {
     return (
-      `${excerpt(namespace)} is the system's: clients cannot write namespaces that begin with ` +
-      `"${SYSTEM_NAMESPACE_PREFIX}"`
+      `${excerpt(namespace)} is reserved: clients cannot write system namespaces, which begin ` +
+      `with "${SYSTEM_NAMESPACE_PREFIX}"`
     );
   }
   if (isPlain(namespace)) return undefined;
   const bytes = utf8Length(namespace);
-  if (bytes === undefined) return `${excerpt(namespace)} holds a lone surrogate, which is not Unicode text`;
+  if (bytes === undefined) return `${excerpt(namespace)} contains a lone surrogate, which is not Unicode text`;
   if (bytes > LIMITS.namespaceBytes) return tooLong(namespace);
-  if (/\p{Control}/u.test(namespace)) return `${excerpt(namespace)} holds a control character`;
+  if (/\p{Control}/u.test(namespace)) return `${excerpt(namespace)} contains a control character`;
   if (namespace.trim() === '') return `${excerpt(namespace)} is only white space`;
   return undefined;
 }
@@ -100,6 +100,6 @@ export function checkAccountName(name: string, field: string): void {
 function checkName(name: string, lengthMax: number, what: string, field: string): void {
   if (name.length <= lengthMax && /^[A-Za-z0-9._-]+$/.test(name)) return;
   throw invalidArgument(
-    `${field}: ${excerpt(name)} is not ${what}: write 1 to ${lengthMax} of A-Z, a-z, 0-9, ".", "_" and "-"`,
+    `${field}: ${excerpt(name)} is not ${what}: use 1 to ${lengthMax} of A-Z, a-z, 0-9, ".", "_" and "-"`,
   );
 }

@@ -110,7 +110,7 @@ export class BatchThread implements LargeRequests {
     const waiting = this.current;
     this.current = undefined;
     const isTooLarge = failure === undefined || ('code' in failure && failure.code === 'ERR_WORKER_OUT_OF_MEMORY');
-    const refusal = 'the batch takes more memory than a node spends on one: send fewer events at a time';
+    const refusal = 'the batch exceeds the memory limit for decoding; send fewer events at a time';
     waiting?.reject(isTooLarge ? new FlotillaError('MESSAGE_TOO_LARGE', refusal, { cause: failure }) : failure);
     this.next();
   }

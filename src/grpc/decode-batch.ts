@@ -31,7 +31,7 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
   if (plain === undefined) {
     throw new FlotillaError(
       'MESSAGE_TOO_LARGE',
-      `the message inflates to more than the ${limits.messageBytesMax} bytes that this node takes`,
+      `the decompressed message exceeds this node's limit of ${limits.messageBytesMax} bytes`,
     );
   }
   try {

@@ -16,10 +16,13 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
   const refused: Refusal[] = [];
   let left = LIMITS.groupMemberEvents;
   for (const { deliveryId, more, outcome } of answers) {
-    if (outcome === undefined) throw invalidArgument(`settlement.answers: say what became of delivery ${deliveryId}`);
+    if (outcome === undefined)
+      throw invalidArgument(`settlement.answers: an outcome is required for delivery ${deliveryId}`);
     left -= 1 + more;
     if (left < 0)
-      throw invalidArgument(`settlement.answers: they are for more than the ${LIMITS.groupMemberEvents} of a member`);
+      throw invalidArgument(
+        `settlement.answers: exceeds the limit of ${LIMITS.groupMemberEvents} deliveries per consumer`,
+      );
     const ids = consecutive(deliveryId, 1 + more);
     if (outcome.$case === 'done') acknowledged.push(...ids);
     else if (outcome.$case === 'extend') extended.push(...ids);

@@ -33,7 +33,7 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
     },
     getStream: async (request, { caller }) => ({ stream: infoToProto(await streams.show(caller, request)) }),
     setStream: async ({ stream, settings }, { caller }) => {
-      if (settings === undefined) throw invalidArgument('settings: say what to change');
+      if (settings === undefined) throw invalidArgument('settings: specify a setting to change');
       const [changes, validation] = [changesFromProto(settings), validationFromProto(settings)];
       return { stream: infoToProto(await streams.change(caller, { stream, changes, validation })) };
     },
@@ -101,7 +101,7 @@ function validationFromProto({
 }: proto.StreamSettings): ValidationChanges | undefined {
   const { UNSPECIFIED, REFUSE, DEAD_LETTER } = ViolationPolicy;
   if (![UNSPECIFIED, REFUSE, DEAD_LETTER].includes(violationPolicy))
-    throw invalidArgument(`settings.violation_policy: ${violationPolicy} is none that is known here`);
+    throw invalidArgument(`settings.violation_policy: unknown value ${violationPolicy}`);
   if (schemas.length === 0 && violationPolicy === UNSPECIFIED && writer === undefined) return undefined;
   return {
     schemas,
@@ -150,7 +150,7 @@ function copyFromProto(content: proto.RestoreLogRequest['content']): CopyPart {
     case 'end':
       return { kind: 'end' };
     default:
-      throw invalidArgument('content: is missing, or unknown here');
+      throw invalidArgument('content: is missing or unsupported');
   }
 }
 

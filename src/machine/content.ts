@@ -25,8 +25,5 @@ export function decodeContent<Content>(what: string, bytes: Uint8Array): Content
 }
 
 export function unknownContent(what: string): FlotillaError {
-  return new FlotillaError(
-    'UPGRADE_NEEDED',
-    `${what}, which is not known here, was written by a newer version of Flotilla; upgrade this node`,
-  );
+  return new FlotillaError('UPGRADE_NEEDED', `${what} was written by a newer version of Flotilla; upgrade this node`);
 }

@@ -95,7 +95,7 @@ export function refusalOfKind(
   if (activeVersion >= since) return undefined;
   return new FlotillaError(
     'UPGRADE_NEEDED',
-    `a ${kind} record needs version ${since}, and version ${activeVersion} is active: it is raised by itself ` +
-      'once every member is upgraded and linked with the leader; nothing was proposed',
+    `a ${kind} record requires cluster version ${since}, but version ${activeVersion} is active; nothing was ` +
+      'proposed. The version advances automatically once every member is upgraded and connected to the leader',
   );
 }

@@ -40,8 +40,7 @@ import { VERSION } from './version.js';
 export type OnElected = (term: number, stream: string | undefined) => void;
 
 /** What a node says that is no member any more. */
-export const REMOVED =
-  'this node was removed from the cluster: stop it; with an empty data directory it may join again';
+export const REMOVED = 'this node was removed from the cluster: stop it; it can rejoin with an empty data directory';
 
 export interface NodeParts {
   readonly config: ServerConfig;
@@ -189,8 +188,8 @@ export class ClusterMember {
     const actors = this.members.map(({ actor }) => actor).join(', ');
     return [
       'no leader is known',
-      ...(isMember ? [] : ['this node is no member of the cluster, not yet or not any more']),
-      `this node belongs to the cluster of actors ${actors}, of which a majority must take part`,
+      ...(isMember ? [] : ['this node is not currently a member of the cluster']),
+      `this node belongs to the cluster of actors ${actors}, a majority of which must be running`,
       ...away.map(({ actor, address }) => `actor ${actor} (${address}) can't be reached`),
     ];
   }
@@ -214,7 +213,7 @@ export class ClusterMember {
     if (names.length === 0) return [];
     const named = names.slice(0, LIMITS.streamsInWarning);
     const more = names.length > named.length ? ` and ${names.length - named.length} more` : '';
-    return [`no leader is known of these streams: ${named.join(', ')}${more}`];
+    return [`no leader is known for these streams: ${named.join(', ')}${more}`];
   }
 
   /** Nobody is missing in a cluster of one: such a node would never say that it does not look for its peers. */
@@ -224,7 +223,8 @@ export class ClusterMember {
     if (peerAddresses.length === 0 || this.members.length > 1) return [];
     return [
       `--peer-addr ${peerAddresses.join(', ')} is ignored: this node is the only member of cluster ` +
-        `${founded.clusterId}, as after a restore, and joins no other; nodes with empty data directories can join it`,
+        `${founded.clusterId} (for example, after a restore) and cannot join another; nodes with empty ` +
+        'data directories can join it',
     ];
   }
 
@@ -242,8 +242,8 @@ export class ClusterMember {
     if (entry?.restoredBy !== undefined)
       throw new FlotillaError(
         'NOT_READY',
-        `stream "${entry.name}" is being restored by actor ${entry.restoredBy}; nothing was done. Where that has ` +
-          'ended, restore it again, or delete it',
+        `stream "${entry.name}" is being restored by actor ${entry.restoredBy}; ` +
+          'nothing was done. If the restore was interrupted, run it again or delete the stream',
       );
     if (entry === undefined || isServedBy(stream, entry, options.self.actor)) return stream;
     throw this.elsewhere(entry);
@@ -269,7 +269,7 @@ export class ClusterMember {
     for (const warning of this.ignoredPeers) logger.warn({}, warning);
     const seat = members.find(({ instance }) => instance === self.instance);
     if (seat !== undefined && seat.address !== self.address) {
-      const message = 'this node is at another address than the cluster knows: it tells the others';
+      const message = "this node's address changed; notifying the other members";
       logger.info({ address: self.address, known: seat.address }, message);
     }
     this.follow(replication.cluster.state);

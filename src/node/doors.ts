@@ -95,7 +95,7 @@ export class Doors {
       onAnswered: auditLog.answered,
       onConnected,
       onInternalError: (error, method) => {
-        logger.error({ error, method }, 'a call failed inside');
+        logger.error({ error, method }, 'a call failed with an internal error');
         onDefect(error);
       },
     });

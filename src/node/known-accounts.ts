@@ -23,7 +23,7 @@ export class KnownAccounts {
       return authenticate(credentials, this.accounts, tokens);
     } catch (cause) {
       if (this.hasCaughtUp || credentials.authorization === undefined || !(cause instanceof FlotillaError)) throw cause;
-      const why = 'this node does not know the credential, and has not caught up with the cluster yet: try again';
+      const why = 'cannot verify the credential until this node has caught up with the cluster; try again';
       throw new FlotillaError('NOT_READY', why, { cause });
     }
   }

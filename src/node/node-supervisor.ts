@@ -105,7 +105,7 @@ class NodeSupervisor {
     const onUsed = (): void =>
       logging
         .logger('storage')
-        .warn({}, 'the disk is full: what opens files is given space of the ballast; make some free');
+        .warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');
     const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed });
     const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
       openNodeDirectory({
@@ -160,7 +160,7 @@ class NodeSupervisor {
   /** What clients may ask of the node, without a socket; throws NOT_READY while the node begins anew. */
   get service(): FlotillaNode['service'] {
     if (this.run.node !== undefined) return this.run.node.service;
-    throw new FlotillaError('NOT_READY', 'the node begins anew: try again');
+    throw new FlotillaError('NOT_READY', 'the node is resyncing from its peers; try again');
   }
 
   /** The streams that the node has; undefined until it takes part in its cluster. */
@@ -259,7 +259,7 @@ class NodeSupervisor {
       const [missing] = directory.identity.clusterId === undefined ? [] : missingGroups(storage.groups());
       if (missing === undefined) return storage;
       await storage.close();
-      throw new FlotillaError('DATA_LOSS', `${directory.groupsPath}/${missing} is missing, which every member has`);
+      throw new FlotillaError('DATA_LOSS', `${directory.groupsPath}/${missing} is missing; every member requires it`);
     } catch (error) {
       if (!(error instanceof FlotillaError) || !barsVoting(error, directory)) throw error;
       await this.setAside(error);
@@ -289,7 +289,7 @@ function barsVoting({ code }: FlotillaError, { identity }: NodeDirectory): boole
 function logNewBeginning(logging: Logging, reason: string, aside: string | undefined): void {
   const fields = { reason, ...(aside === undefined ? {} : { setAside: aside }) };
   const message =
-    'the data of this node can not be relied on: it takes part no more as it was, and asks the others to be taken in ' +
-    'anew. Keep what it has set aside: that may be the only copy of a stream';
+    "this node's data is unreliable; quarantining it and rejoining the cluster. " +
+    'Keep the quarantined data: it may be the only copy of a stream';
   logging.logger('storage').error(fields, message);
 }

@@ -145,7 +145,7 @@ export class FlotillaNode implements Inside {
     }
     // What has a message for people is no defect of ours, and needs no stack.
     const fields = error instanceof FlotillaError ? { code: error.code, reason: error.message } : { error };
-    this.parts.logging.logger('node').error(fields, 'the node stops: it can not go on safely');
+    this.parts.logging.logger('node').error(fields, 'stopping the node because it cannot continue safely');
     this.end({ error });
   }
 
@@ -310,13 +310,13 @@ export class FlotillaNode implements Inside {
     if (entry === undefined)
       throw new FlotillaError(
         'NOT_FOUND',
-        `stream: there is no stream ${quoted}: flotilla stream list tells which there are`,
+        `stream: ${quoted} not found; run "flotilla stream list" to see all streams`,
       );
     // The replica could not be made here, as on a full disk.
     if ((entry.placement?.replicas.length ?? 0) > 1) throw member.elsewhere(entry);
     throw new FlotillaError(
       'NOT_READY',
-      `stream ${quoted} is being made on this node, or waits for disk space; nothing was done: try again`,
+      `stream ${quoted} is being created on this node or is waiting for disk space; nothing was done: try again`,
     );
   }
 

@@ -47,7 +47,7 @@ export function observeGroup(
     knownAgain: () => metrics.knownAgain.inc(),
     outcomeUnknown: (batches) => metrics.outcomesUnknown.inc(batches),
     cutFailed: ({ code, message }) =>
-      logger.warn({ group, code, reason: message }, 'the front of the log could not be given up; it is tried again'),
+      logger.warn({ group, code, reason: message }, 'failed to truncate the start of the log; will retry'),
   };
 }
 
@@ -68,10 +68,7 @@ export function observeStream(metrics: Metrics, logger: Logger, group: GroupId):
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
     },
     retentionFailed: ({ code, message }) =>
-      logger.warn(
-        { group, code, reason: message },
-        'what is too old or too much could not be given up; it is tried again',
-      ),
+      logger.warn({ group, code, reason: message }, 'failed to apply retention limits; will retry'),
   };
 }
 
@@ -210,16 +207,16 @@ export function observeHealing(metrics: Metrics, logger: Logger): HealingObserve
       metrics.damageFound.inc();
       logger.warn(
         { group, segment, reason: damage.message },
-        'a sealed segment is damaged: what is damaged is not served',
+        'a sealed segment is corrupt; the affected records will not be served',
       );
     },
     repaired: (group, segment, { from, to, fetched }) => {
       metrics.segmentsRepaired.inc();
       metrics.recordsFetched.inc(fetched);
-      logger.warn({ group, segment, from, to, fetched }, 'a damaged segment was rebuilt');
+      logger.warn({ group, segment, from, to, fetched }, 'a corrupt segment was rebuilt');
     },
     notRepaired: (group, segment, reason) =>
-      logger.warn({ group, segment, reason }, 'a damaged segment could not be rebuilt yet'),
+      logger.warn({ group, segment, reason }, 'failed to rebuild a corrupt segment; will retry'),
     scrubbed: (bytes) => metrics.scrubbedBytes.inc(bytes),
   };
 }
@@ -230,7 +227,7 @@ export function tellIgnoredRetention({ state }: Stream, given: StreamSettings, l
   if (settings === undefined || Object.keys(given).length === 0 || settingsAreEqual(settings, given)) return;
   logger.info(
     { given, inForce: settings },
-    '--max-events, --max-bytes and --max-age were used when the stream was created and have no effect now: ' +
-      'flotilla stream set changes what is in force',
+    '--max-events, --max-bytes and --max-age apply only when the stream is created and have no effect ' +
+      'now; change retention with flotilla stream set',
   );
 }

@@ -30,11 +30,12 @@ export class SpokenVersions implements ActiveVersion {
     if (active > this.known.highest) {
       throw new FlotillaError(
         'UPGRADE_NEEDED',
-        `version ${active} is active in this cluster, and this program speaks up to ${this.known.highest}: ` +
+        `version ${active} is active in this cluster, but this node supports only up to ${this.known.highest}: ` +
           'start this node with a newer version of Flotilla',
       );
     }
-    if (active > this.active) this.logger.info({ version: active }, 'a version is active that all members speak');
+    if (active > this.active)
+      this.logger.info({ version: active }, 'activated a cluster version that all members support');
     this.active = Math.max(this.active, active);
   }
 }

@@ -42,7 +42,7 @@ async function end(stoodMs: number): Promise<void> {
   } catch (error) {
     await within(
       REPORT_WAIT_MS,
-      tell(2, `error: the watchdog could not say where the main thread stands still: ${messageOf(error)}\n`),
+      tell(2, `error: the watchdog could not determine where the main thread hangs: ${messageOf(error)}\n`),
     );
   } finally {
     endProcess();
@@ -67,7 +67,7 @@ interface Place {
 
 async function report(stoodMs: number, place: Place): Promise<void> {
   const { stack, thread = {} } = place;
-  const message = `the main thread has stood still for ${Math.round(stoodMs / 100) / 10} s: the watchdog ends the node`;
+  const message = `the main thread has hung for ${Math.round(stoodMs / 100) / 10} s; the watchdog is terminating the node`;
   const where = stack === undefined ? 'in native code' : `at ${stack.join(', called by ')}`;
   const lastWords = `error: ${message}; it is ${where}; ${JSON.stringify(thread)}\n`;
   const { actor, logDestination } = data;

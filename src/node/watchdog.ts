@@ -65,7 +65,7 @@ export class Watchdog {
       resourceLimits: { maxOldGenerationSizeMb: 32, maxYoungGenerationSizeMb: 2 },
     });
     worker.on('error', (error) =>
-      logger.error({ reason: messageOf(error) }, 'the watchdog has ended: nothing notices a standstill any more'),
+      logger.error({ reason: messageOf(error) }, 'the watchdog exited; hangs will no longer be detected'),
     );
     worker.unref();
     return new Watchdog(worker, setInterval(greet, tickMs).unref());

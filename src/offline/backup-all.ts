@@ -39,7 +39,10 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
   const parent = resolve(options.directory);
   await makeDirectories(parent);
   if ((await BackupFolder.open(parent)).manifest !== undefined)
-    throw new FlotillaError('INVALID_ARGUMENT', `${parent} is the backup of one stream: use another directory for all`);
+    throw new FlotillaError(
+      'INVALID_ARGUMENT',
+      `${parent} is a single-stream backup; use another directory to back up all streams`,
+    );
   const held: BackupList['streams'][number][] = [];
   for (const { name: stream, incarnation, actorIds } of streams) {
     const folder = `${stream}@${incarnation.slice(0, 8)}`;

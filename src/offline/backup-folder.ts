@@ -95,7 +95,7 @@ export class BackupFolder {
   /** The manifest of a backup that must be there. */
   requireManifest(): BackupManifest {
     if (this.current !== undefined) return this.current;
-    throw new FlotillaError('INVALID_ARGUMENT', `${this.path} holds no backup: its file "${MANIFEST}" is missing`);
+    throw new FlotillaError('INVALID_ARGUMENT', `${this.path} is not a backup: the file "${MANIFEST}" is missing`);
   }
 
   /** Durable when it resolves; what it names must be. */
@@ -116,7 +116,7 @@ export class BackupFolder {
     const { checkpoint, begin } = this.requireManifest();
     const decoded = decodeCheckpoint(await this.readWhole(checkpoint));
     if (decoded.before.index !== begin.index || decoded.before.checksum !== begin.checksum)
-      throw this.damage(checkpoint, 'it is not what the first record builds on');
+      throw this.damage(checkpoint, 'it does not match the first record');
     return decoded;
   }
 
@@ -140,7 +140,7 @@ export class BackupFolder {
       records.push(record);
     }
     if (tail.index !== file.tail.index || tail.checksum !== file.tail.checksum)
-      throw this.damage(file, `it ends with record ${tail.index}, where the manifest tells of ${file.tail.index}`);
+      throw this.damage(file, `it ends with record ${tail.index}, but the manifest specifies ${file.tail.index}`);
     return records;
   }
 
@@ -168,12 +168,12 @@ export class BackupFolder {
     if (content === undefined) throw this.damage(file, 'it is missing');
     if (content.byteLength !== file.bytes)
       throw this.damage(file, `it has ${content.byteLength} bytes instead of ${file.bytes}`);
-    if (sha256Of(content) !== file.sha256) throw this.damage(file, 'its SHA-256 is not that of the manifest');
+    if (sha256Of(content) !== file.sha256) throw this.damage(file, 'its SHA-256 does not match the manifest');
     return content;
   }
 
   private damage(file: BackupFile, what: string, cause?: unknown): FlotillaError {
-    return new FlotillaError('DATA_LOSS', `${join(this.path, file.name)} is damaged: ${what}`, { cause });
+    return new FlotillaError('DATA_LOSS', `${join(this.path, file.name)} is corrupt: ${what}`, { cause });
   }
 }
 
@@ -214,10 +214,10 @@ export async function holdBackupFolder(path: string): Promise<() => Promise<void
   if (foreign !== undefined)
     throw new FlotillaError(
       'INVALID_ARGUMENT',
-      `${path} holds no backup, but ${JSON.stringify(foreign)}: name an empty directory, or a new one`,
+      `${path} is not a backup and contains ${JSON.stringify(foreign)}; specify an empty or new directory`,
     );
   const lock = await lockDirectory(join(path, LOCK));
-  if (lock === undefined) throw new FlotillaError('INVALID_ARGUMENT', `another backup to ${path} is under way`);
+  if (lock === undefined) throw new FlotillaError('INVALID_ARGUMENT', `another backup to ${path} is in progress`);
   return () => lock.release();
 }
 

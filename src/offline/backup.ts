@@ -79,7 +79,7 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
         run = { start, writer: await BackupWriter.begin({ folder, subject, checkpoint }) };
         continue;
       }
-      if (run === undefined) throw new FlotillaError('INTERNAL', 'records came before what they build on');
+      if (run === undefined) throw new FlotillaError('INTERNAL', 'received records before their checkpoint');
       for (const record of part.records) {
         const full = run.writer.add(record);
         if (full !== undefined) await full;
@@ -88,7 +88,7 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
       addedRecords += part.records.length;
       onProgress?.({ bytes: addedBytes, index: part.records.at(-1)?.index ?? 0, through: run.start.throughIndex });
     }
-    if (run === undefined) throw new FlotillaError('INTERNAL', 'the copy ended before it began');
+    if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
     return { backup: summaryOf(path, await run.writer.finish(run.start.confirmed)), addedRecords, addedBytes };
   } catch (error) {
     throw error instanceof FlotillaError ? explained(error, path, manifest) : unwritable(error, path);
@@ -151,9 +151,9 @@ function explained(error: FlotillaError, path: string, manifest: BackupManifest 
   }
   const why = {
     POSITION_MISMATCH:
-      `the stream does not continue the backup in ${path}: it was restored or recovered since, or it is another ` +
-      `cluster's`,
-    POSITION_REMOVED: `the stream has given up records that the backup in ${path} lacks`,
+      `the stream does not continue the backup in ${path}: ` +
+      'it was restored or recovered since, or belongs to another cluster',
+    POSITION_REMOVED: `retention has deleted records that are not yet in the backup in ${path}`,
   } as const;
   if (error.code !== 'POSITION_MISMATCH' && error.code !== 'POSITION_REMOVED') return error;
   const message = `${why[error.code]}: begin a new backup in an empty directory, and keep this one (${error.message})`;
@@ -161,7 +161,7 @@ function explained(error: FlotillaError, path: string, manifest: BackupManifest 
 }
 
 function unwritable(error: unknown, path: string): FlotillaError {
-  const message = `the backup in ${path} could not be written, and is as it was: ${messageOf(error)}`;
+  const message = `the backup in ${path} could not be written and is unchanged: ${messageOf(error)}`;
   return new FlotillaError('INTERNAL', message, { cause: error });
 }
 

@@ -144,7 +144,7 @@ export function requireReached(through: DumpEnd | undefined, lastCounter: number
   if (through === undefined || lastCounter >= through.counter) return;
   throw new FlotillaError(
     'NOT_FOUND',
-    `through: this copy ends with the event of counter ${lastCounter}, and ${through.counter} is not there`,
+    `through: this replica ends at counter ${lastCounter}, before ${through.counter}`,
   );
 }
 

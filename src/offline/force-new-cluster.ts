@@ -167,16 +167,16 @@ function requireRecoverable({ path, identity }: StoppedFolder, all: Held['logs']
   // Other streams may have been on their way to this node, or away from it.
   const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
   if (!everywhere.every((log) => isMember(latestOf(log.memberships), identity)))
-    throw refused(`${path} is no member of its cluster, as far as its log tells: recover another survivor`);
+    throw refused(`${path} is not a cluster member according to its log; recover another surviving node`);
   if (memberships.every((membership) => isOnlyVoter(membership, identity.actor)))
-    throw refused(`${path} needs nobody else to go on: start it, there is nothing to recover from`);
+    throw refused(`${path} does not need recovery because it can run without other members; start it normally`);
 }
 
 async function survivorFolder({ dataDir, actor, disk = nodeDisk }: SurvivorOptions): Promise<StoppedFolder> {
   const path = nodePathOf(resolve(dataDir), actorId(actor));
   const identity = await readIdentity(path, disk);
   if (identity?.clusterId === undefined)
-    throw refused(`${path} is no node that was part of a cluster: look at --data-dir and --actor-id`);
+    throw refused(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);
   if (identity.actor !== actor) throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
   return { path, identity, disk };
 }
@@ -188,7 +188,7 @@ async function withStoppedNode<Result>(
   const { path } = await survivorFolder(options);
   const lock = await lockDirectory(join(path, 'lock'));
   if (lock === undefined)
-    throw refused(`actor ${options.actor} is running on ${options.dataDir}: a recovery needs it stopped`);
+    throw refused(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
   try {
     // The node may have changed its identity before it released the lock.
     return await action(await survivorFolder(options));

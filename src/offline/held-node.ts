@@ -34,7 +34,7 @@ export async function withHeldNode<Result>(
   const actor = actorId(number);
   const path = nodePathOf(resolve(dataDir), actor);
   if (!(await isThere(path)))
-    throw new FlotillaError('INVALID_ARGUMENT', `${path} is not there: look at --data-dir and --actor-id`);
+    throw new FlotillaError('INVALID_ARGUMENT', `${path} does not exist; check --data-dir and --actor-id`);
   const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-'));
   try {
     const release = await hold(path, actor, scratchPath);
@@ -66,8 +66,8 @@ async function hold(path: string, actor: ActorId, scratchPath: string): Promise<
   }
   throw new FlotillaError(
     'INVALID_ARGUMENT',
-    `actor ${actor} is running on ${path}: stop it first, or ask it over the network (flotilla dump -H HOST, ` +
-      'flotilla cluster status)',
+    `actor ${actor} is running on ${path}: stop it first, ` +
+      'or query it over the network (flotilla dump -H HOST, flotilla cluster status)',
   );
 }
 

@@ -30,7 +30,7 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
   const { client, stream, replicas, point, onProgress } = options;
   const directory = resolve(options.backupDirectory);
   if ((await backupsIn(directory)) !== undefined)
-    throw invalidArgument(`${directory} is a backup of all streams: name the folder of one in it`);
+    throw invalidArgument(`${directory} is a backup of all streams; specify the subdirectory of one stream`);
   const backup = await BackupFolder.open(directory);
   const summary = summaryOf(backup.path, backup.requireManifest());
   requireWithin(backup, point);

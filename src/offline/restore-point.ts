@@ -41,7 +41,7 @@ export async function* recordsThrough(
       if (cut !== undefined) {
         // A time before all that there is was hardly meant.
         if (tail.nextCounter === begin.nextCounter)
-          throw new FlotillaError('INVALID_ARGUMENT', 'the backup has no event that is so old');
+          throw new FlotillaError('INVALID_ARGUMENT', 'the backup has no event at or before that time');
         yield waiting;
         return;
       }

@@ -94,7 +94,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (await isThere(directory))
     throw new FlotillaError(
       'INVALID_ARGUMENT',
-      `${directory} is there already: restore into another --data-dir, or move the folder away`,
+      `${directory} already exists: restore into another --data-dir, or move the folder away`,
     );
   const path = join(parent, `restoring-${actor}`);
   await makeDirectories(path);
@@ -118,7 +118,7 @@ async function sourcesIn({ backupDirectory, point }: RestoreOptions, clusterId: 
   const all = await backupsIn(backupDirectory);
   if (all !== undefined && point !== undefined)
     throw invalidArgument(
-      'through: this is a backup of all streams: restore one of them by itself, or all to their end',
+      'through: not supported for a backup of all streams; restore a single stream, or restore all of them in full',
     );
   const sources: Source[] = [];
   let next = DEFAULT_GROUP + 1;

@@ -47,7 +47,7 @@ export class SegmentScan {
         });
       } catch (error) {
         if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
-        this.note(this.next, this.next, `it and what follows can't be read: ${messageOf(error)}`);
+        this.note(this.next, this.next, `this and later records can't be read: ${messageOf(error)}`);
       }
     });
   }
@@ -59,7 +59,7 @@ export class SegmentScan {
 
   private take({ index, bytes }: DatabaseEntry): void {
     if (!Number.isSafeInteger(index) || index < this.next) {
-      this.note(this.next, this.next, `something stands before it that is no record of this segment (key ${index})`);
+      this.note(this.next, this.next, `preceded by an entry that does not belong to this segment (key ${index})`);
       return;
     }
     if (index > this.next) this.note(this.next, logIndex(index - 1), 'missing');
@@ -79,7 +79,7 @@ export class SegmentScan {
     try {
       const record = openRecord(bytes);
       if (record.index === index) return record;
-      this.note(index, index, `record ${record.index} stands in its place`);
+      this.note(index, index, `found record ${record.index} instead`);
     } catch (error) {
       // A newer version's record is no damage, but nothing that this version can say anything of.
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;

@@ -84,7 +84,7 @@ export class GroupVerification {
     else if (newest.kind === 'damaged') this.damaged(path, messageOf(newest.why));
     else
       for (const slot of damagedSlots)
-        this.damaged(path, `slot ${slot} of two is damaged; the other one is sound`, 'start');
+        this.damaged(path, `slot ${slot} of two is corrupt; the other one is valid`, 'start');
   }
 
   /** Without what is opened ahead, or given up and not yet removed. */
@@ -99,15 +99,18 @@ export class GroupVerification {
     const used = found.filter((segment) => {
       if (segment.header.kind !== 'missing') return true;
       if (segment === youngest && segment.isEmpty) return false;
-      this.damaged(headerPath(segment.directory), 'missing, and the segment holds records');
+      this.damaged(headerPath(segment.directory), 'missing, but the segment contains records');
       return false;
     });
     const begin = this.marker?.beginIndex;
     const first = used.findIndex(({ isFirst }) => isFirst);
     for (const { directory } of used.slice(0, Math.max(first, 0)))
-      this.notes.push(`${directory} was given up; the next start removes it`);
+      this.notes.push(`${directory} is no longer part of the log; the next start removes it`);
     if (first === -1 && begin !== undefined && used.every(({ header }) => header.kind === 'sound'))
-      this.damaged(join(view.path, 'segments'), `no segment begins after record ${begin}, where the log should`);
+      this.damaged(
+        join(view.path, 'segments'),
+        `the first segment, which should begin after record ${begin}, is missing`,
+      );
     return used.slice(Math.max(first, 0));
   }
 
@@ -151,7 +154,7 @@ export class GroupVerification {
   ): void {
     const [oldest] = (this.view.segments ?? []).flatMap(({ header }) => contentOf(header) ?? []);
     if (oldest !== undefined && oldest.incarnation !== incarnation)
-      this.damaged(headerPath(directory), `segment ${sequence} of group ${group} is of another incarnation`);
+      this.damaged(headerPath(directory), `segment ${sequence} of group ${group} belongs to another incarnation`);
     if (tail === undefined) return;
     const continues =
       before.index === tail.index && before.checksum === tail.checksum && before.nextCounter === tail.nextCounter;
@@ -159,7 +162,7 @@ export class GroupVerification {
     const gap = before.index > tail.index ? `: records ${tail.index + 1} to ${before.index} are missing` : '';
     this.damaged(
       headerPath(directory),
-      `it builds on record ${before.index}, and the segment before it ends with record ${tail.index}${gap}`,
+      `it starts after record ${before.index}, but the previous segment ends with record ${tail.index}${gap}`,
     );
   }
 
@@ -201,7 +204,7 @@ export class GroupVerification {
     if (!same)
       this.damaged(
         footerPath(directory),
-        `it speaks of records up to ${footer.tail.index} that are not those of the segment`,
+        `it describes records up to ${footer.tail.index} that do not match the segment`,
       );
   }
 
@@ -212,13 +215,10 @@ export class GroupVerification {
     if (marker.index > tail.index) {
       this.damaged(
         this.view.marker.path,
-        `it says that the log holds record ${marker.index}, and the log ends with record ${tail.index}`,
+        `it refers to record ${marker.index}, but the log ends with record ${tail.index}`,
       );
     } else if (!this.metMarker && this.damages.every(({ records }) => records === undefined)) {
-      this.damaged(
-        this.view.marker.path,
-        `record ${marker.index} is not the one that it speaks of: they are of different histories`,
-      );
+      this.damaged(this.view.marker.path, `it does not match record ${marker.index}: their histories differ`);
     }
     const { term } = contentOf(hardState.newest) ?? tail;
     if (term < tail.term)

@@ -51,7 +51,7 @@ export async function verifyNode(
     const notes: string[] = [];
     const identity = await verifyNodeFiles(path, actor, damages, notes);
     for (const folder of await setAsideFolders(path))
-      notes.push(`${folder.path} was set aside when the node began anew; it may hold the only copy of a stream`);
+      notes.push(`${folder.path} was quarantined when the node resynced; it may hold the only copy of a stream`);
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))
@@ -63,12 +63,12 @@ export async function verifyNode(
       groups.push(await new GroupVerification(view, scratchPath, onProgress).run(journaled));
       for (const name of await nodeDisk.list(view.path))
         if (/^segments-rebuil(ding|t)$/.test(name))
-          notes.push(`${join(view.path, name)} is left of a repair; the next start removes it or puts it in its place`);
+          notes.push(`${join(view.path, name)} is left over from a repair; the next start removes or installs it`);
     }
     if (identity?.clusterId !== undefined && groups.length === 0)
       damages.push({
         file: groupsPathOf(path),
-        what: `missing, and the node belongs to cluster ${identity.clusterId}`,
+        what: `missing, but the node belongs to cluster ${identity.clusterId}`,
         remedy: 'replace',
       });
     else if (identity !== undefined && needsMigration(identity))
@@ -77,13 +77,13 @@ export async function verifyNode(
       for (const group of missingGroups(groupIdsAmong(names)))
         damages.push({
           file: join(groupsPathOf(path), String(group)),
-          what: 'missing, which every member has',
+          what: 'missing, but every member requires it',
           remedy: 'replace',
         });
     for (const group of lostReplicas(names))
       damages.push({
         file: join(groupsPathOf(path), String(group)),
-        what: 'missing, and this node had a replica there',
+        what: 'missing, but this node had a replica there',
         remedy: 'replace',
       });
     return {
@@ -110,12 +110,9 @@ async function verifyNodeFiles(
   const file = identityPath(path);
   const identity = await requireIdentity(path).catch(note(file, 'replace'));
   if (identity !== undefined && identity.actor !== actor)
-    damages.push({ file, what: `it is that of actor ${identity.actor}`, remedy: 'replace' });
+    damages.push({ file, what: `it belongs to actor ${identity.actor}`, remedy: 'replace' });
   const plan = await readPlan(nodeDisk, path).catch(note(join(path, 'recovery'), 'replace'));
-  if (plan !== undefined)
-    notes.push(
-      'a new cluster was begun with this node by force, and that has not ended: run flotilla cluster recover again',
-    );
+  if (plan !== undefined) notes.push('a recovery of this node was interrupted: run flotilla cluster recover again');
   const groupsPath = groupsPathOf(path);
   for (const name of await nodeDisk.list(groupsPath).catch(() => []))
     await new Tombstones(nodeDisk, groupsPath).load([name]).catch(note(join(groupsPath, name), 'replace'));

@@ -62,7 +62,7 @@ export class RpcDiscoveryClient {
     } catch (cause) {
       // An unknown peer at that address must not be able to end this node.
       if (handshake.isProved) throw cause;
-      const why = `it does not prove that it is actor ${member.actor}: ${messageOf(cause)}`;
+      const why = `it failed to prove that it is actor ${member.actor}: ${messageOf(cause)}`;
       throw new FlotillaError('UNREACHABLE', why, { cause });
     }
   }
@@ -97,8 +97,8 @@ export async function requireReachable(
     throw new FlotillaError('UNREACHABLE', 'another node listens there');
   } catch (cause) {
     const why =
-      `actor ${joiner.actor} can't be reached at ${joiner.address} from ${self.address} (${messageOf(cause)}), so it ` +
-      'was not taken in: look at its --advertise, and at what lies between';
+      `actor ${joiner.actor} can't be reached at ${joiner.address} from ${self.address} (${messageOf(cause)}), ` +
+      'so it was not added; check its --advertise and the network';
     throw new FlotillaError('NOT_READY', why, { cause });
   } finally {
     discovery.keep(new Set());
@@ -141,10 +141,10 @@ export function memberToProto({ actor, instance, address }: Member): proto.Membe
 
 /** Throws INVALID_ARGUMENT where it names no node. */
 export function memberFromProto(member: proto.Member | undefined): Member {
-  if (member === undefined) throw invalidArgument('self: the message does not name the node that it is of');
+  if (member === undefined) throw invalidArgument('self: the sender is missing');
   const { actorId: actor, instanceId: instance, address } = member;
   const valid = actor >= 1 && actor <= LIMITS.actorIdMax && /^[0-9a-f]{32}$/.test(instance) && isAddress(address);
-  if (!valid) throw invalidArgument(`it names a node that can't be one: actor ${actor} at ${JSON.stringify(address)}`);
+  if (!valid) throw invalidArgument(`invalid node: actor ${actor} at ${JSON.stringify(address)}`);
   return { actor: actorId(actor), instance, address };
 }
 
@@ -217,14 +217,14 @@ export class PeerDiscovery {
         if (this.foreign.has(address)) return;
         this.foreign.add(address);
         const found = { address, itsCluster: answer.clusterId, ownCluster: clusterId };
-        logger.warn(found, 'the node at an address of --peer-addr belongs to another cluster: it is ignored');
+        logger.warn(found, 'ignoring a --peer-addr node that belongs to another cluster');
         return;
       }
       for (const node of [...answer.clusterMembers, answer.self]) onFound(node);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       // No node listens there, or none that can tell: the next round asks again.
-      logger.debug({ address, reason: error.message }, 'no node there tells where the missing members are');
+      logger.debug({ address, reason: error.message }, 'could not discover the addresses of the missing members');
     }
   }
 }

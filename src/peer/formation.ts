@@ -119,9 +119,9 @@ export class Formation {
     const { predecessor } = this.options.store.identity;
     if (predecessor === undefined) return 'the cluster is forming';
     return (
-      `the data of this node was damaged and set aside (${predecessor.reason}); it asks to be taken in anew, which a ` +
-      'majority of the others must agree to. Where that is lost for good: flotilla cluster recover, on the member ' +
-      'that holds most'
+      `this node's data was corrupt and is quarantined (${predecessor.reason}); rejoining requires a ` +
+      'majority of the other members. If the majority is permanently lost, run flotilla cluster recover ' +
+      'on the most up-to-date member'
     );
   }
 
@@ -151,13 +151,13 @@ export class Formation {
   async formWithout(addresses: readonly string[]): Promise<Founded> {
     if (this.founded === undefined) this.requireAwaited(addresses);
     else if (!addresses.every((address) => this.without.includes(address)))
-      throw invalidArgument('the cluster has formed already; nothing was changed: see flotilla cluster status');
+      throw invalidArgument('the cluster has already formed; nothing was changed: see flotilla cluster status');
     this.without = [...new Set([...this.without, ...addresses])];
     this.wake();
     const late = new Promise((resolve) => setTimeout(resolve, LIMITS.memberChangeMs).unref());
     await Promise.race([this.announced, late]);
     if (this.founded !== undefined) return this.founded;
-    const why = `it is not waited for any more, but the cluster has not formed yet: ${this.waiting.join('; ')}`;
+    const why = `no longer waiting for that node, but the cluster has not formed yet: ${this.waiting.join('; ')}`;
     throw new FlotillaError('NOT_READY', why);
   }
 
@@ -165,21 +165,19 @@ export class Formation {
     const round = this.lastRound;
     const { promised } = this.options.store.identity;
     if (addresses.length === 0 || addresses.length > LIMITS.peerAddresses)
-      throw invalidArgument(`without_addresses: name 1 to ${LIMITS.peerAddresses} addresses`);
+      throw invalidArgument(`without_addresses: specify 1 to ${LIMITS.peerAddresses} addresses`);
     if (round === undefined) throw new FlotillaError('NOT_READY', 'the node has only just started: try again');
     if (promised !== undefined)
       throw new FlotillaError(
         'QUORUM_AT_RISK',
-        `the founding members ${actorsOf(promised)} are agreed on already, and one of them may have formed that ` +
-          `cluster: nothing was changed; it waits because ${this.waiting.join('; ')}`,
+        `the founding members ${actorsOf(promised)} are already agreed, and one of them may have formed the ` +
+          `cluster; nothing was changed. Still waiting because ${this.waiting.join('; ')}`,
       );
     const silent = round.silent.map(({ address }) => address);
     const other = addresses.find((address) => !silent.includes(address));
     if (other !== undefined) {
       const names = silent.length === 0 ? 'no address' : silent.join(', ');
-      throw invalidArgument(
-        `without_addresses: ${other} is not waited for; nothing was changed: waited for is ${names}`,
-      );
+      throw invalidArgument(`without_addresses: not waiting for ${other}; nothing was changed. Waiting for ${names}`);
     }
     const refusal = refusalToForm(round, addresses);
     if (refusal !== undefined) throw new FlotillaError('QUORUM_AT_RISK', `${refusal}. Nothing was changed`);
@@ -236,7 +234,7 @@ export class Formation {
       const isAlone = round.nodes.length === 0 && round.silent.length === 0;
       if (step.kind !== 'promise' && !isAlone) await this.pause(signal);
     }
-    throw new FlotillaError('CANCELLED', 'the node stops before its cluster has formed');
+    throw new FlotillaError('CANCELLED', 'the node stopped before its cluster formed');
   }
 
   /** Asks to be taken into a cluster. Undefined where that is to be tried again. */
@@ -251,7 +249,7 @@ export class Formation {
         return await this.joinAt(address);
       } catch (error) {
         if (!(error instanceof FlotillaError) || FINAL.has(error.code)) throw error;
-        reasons.push(`${address} has not taken this node in: ${error.message}`);
+        reasons.push(`${address} has not added this node: ${error.message}`);
         if (error.leader !== undefined) addresses.unshift(error.leader);
       }
     }
@@ -263,7 +261,7 @@ export class Formation {
     const answer = await this.ask(address);
     if ('reason' in answer) throw new FlotillaError('UNREACHABLE', answer.reason);
     const { self: member, clusterId, migratedKeys: pins } = answer;
-    if (clusterId === '') throw new FlotillaError('NOT_READY', 'it is in no cluster yet');
+    if (clusterId === '') throw new FlotillaError('NOT_READY', 'it has not joined a cluster yet');
     const migratedKeys = pins && new MigratedKeys({ pins });
     const joined = await this.discovery.join(address, member, { ...this.applicationTo(clusterId), migratedKeys });
     const members = joined.members.map(memberFromProto);
@@ -299,7 +297,7 @@ export class Formation {
       const fresh = [...new Set(next)].filter((address) => !asked.has(address));
       next = [];
       const capacity = LIMITS.peerAddresses - asked.size;
-      const reason = `more than ${LIMITS.peerAddresses} addresses are named; shorten the lists of --peer-addr`;
+      const reason = `more than ${LIMITS.peerAddresses} peer addresses; shorten the --peer-addr lists`;
       if (fresh.length > capacity) silent.push({ address: '', reason });
       const asking = fresh.slice(0, capacity);
       for (const address of asking) asked.add(address);

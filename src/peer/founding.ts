@@ -133,9 +133,9 @@ export function refusalToForm(round: Round, without: readonly string[]): string 
   const founders = foundersOf(round);
   if (without.length === 0 || founders.length > without.length) return undefined;
   return (
-    `the actors ${actorsOf(founders)} are no majority against the ${without.length} that don't answer, which might ` +
-    'form a cluster of their own: start one of those; or, where they are lost for good, stop all nodes and start ' +
-    'them with --peer-addr lists that do not name them'
+    `actors ${actorsOf(founders)} do not outnumber the ${without.length} unreachable nodes, which could form ` +
+    'a separate cluster. Start one of those or, if they are permanently lost, stop all nodes and restart them ' +
+    'with --peer-addr lists that omit them'
   );
 }
 
@@ -152,7 +152,7 @@ function stepToPromise(round: Round): Step {
   for (const node of promises) refuseReplaced(self, node);
   const without = promises.filter((node) => !includes(node.promised, self));
   if (without.length > 0)
-    return waitBecause(without.map((node) => `${nameOf(node.self)} founds a cluster without this node`));
+    return waitBecause(without.map((node) => `${nameOf(node.self)} is forming a cluster without this node`));
   const [first] = promises;
   if (first !== undefined) {
     // It has seen that this is the whole closure, and won't ever promise another set.
@@ -165,15 +165,15 @@ function stepToPromise(round: Round): Step {
   const refusal = refusalToForm(round, unreached);
   if (silent.length > 0) {
     const options = silent.map(({ address }) => `--without ${address}`).join(' ');
-    const wayOut = refusal ?? `if that is not to be waited for: flotilla cluster form ${options}`;
+    const wayOut = refusal ?? `to stop waiting, run: flotilla cluster form ${options}`;
     return waitBecause([...silent.map(({ reason }) => reason), wayOut]);
   }
   if (refusal !== undefined) return waitBecause([refusal]);
   const differing = nodes.filter((node) => !sameNodes(node.known, founders));
   if (differing.length === 0 && sameNodes(told, founders)) return { kind: 'promise', founders };
   return waitBecause([
-    `the founding members ${actorsOf(founders)} still compare which nodes they have met`,
-    ...differing.map((node) => `${nameOf(node.self)} has met ${actorsOf(node.known)}`),
+    `the founding members ${actorsOf(founders)} are still comparing their peer lists`,
+    ...differing.map((node) => `${nameOf(node.self)} has discovered ${actorsOf(node.known)}`),
   ]);
 }
 
@@ -183,8 +183,8 @@ function refuseImpostors(self: Member, nodes: readonly Introduction[]): void {
     const other = byActor.get(member.actor);
     if (other !== undefined && other.instance !== member.instance)
       throw foreign(
-        `actor id ${member.actor} is taken: ${other.address} and ${member.address} both use it; give each node of ` +
-          'the cluster an --actor-id of its own',
+        `actor id ${member.actor} is taken: ${other.address} and ${member.address} both use ` +
+          'it; give each node a unique --actor-id',
       );
     byActor.set(member.actor, member);
   }
@@ -195,9 +195,9 @@ function refuseReplaced(self: Member, node: Introduction): void {
   const seat = node.promised.find(({ actor }) => actor === self.actor);
   if (seat === undefined || seat.instance === self.instance) return;
   throw foreign(
-    `${node.self.address} has promised to found a cluster with actor ${self.actor} on another data directory: start ` +
-      `this node on that directory; if it is lost, stop the actors ${actorsOf(node.promised)}, remove their data ` +
-      'directories, which hold no events yet, and start again',
+    `${node.self.address} has agreed to form a cluster with actor ${self.actor} on another data directory: ` +
+      `start this node on that directory; if it is lost, stop the actors ${actorsOf(node.promised)}, remove their ` +
+      'data directories, which hold no events yet, and start again',
   );
 }
 
@@ -209,14 +209,14 @@ function ownCluster({ self, promised, predecessor, nodes }: Round): Step | undef
   const other = clusters.find(({ clusterId }) => clusterId !== first.clusterId);
   if (other !== undefined) {
     throw foreign(
-      `${first.self.address} and ${other.self.address} belong to different clusters (${first.clusterId} and ` +
-        `${other.clusterId}): name peers of one cluster only`,
+      `${first.self.address} and ${other.self.address} belong to different clusters (${first.clusterId} ` +
+        `and ${other.clusterId}): specify peers of one cluster only`,
     );
   }
   if (predecessor !== undefined && predecessor.clusterId !== first.clusterId) {
     throw foreign(
-      `${first.self.address} belongs to cluster ${first.clusterId}, and the data of this node that was ` +
-        `damaged to cluster ${predecessor.clusterId}: name peers of that one`,
+      `${first.self.address} belongs to cluster ${first.clusterId}, but this node's corrupt data belongs to ` +
+        `cluster ${predecessor.clusterId}: specify peers of that cluster`,
     );
   }
   const seat = first.clusterMembers.find(({ actor }) => actor === self.actor);

@@ -71,7 +71,7 @@ export class CallerHandshake {
     const text = signedText('callee', this.method, this.metadata, nonce);
     const proof = Buffer.from(header(PROOF) ?? '', 'hex');
     if (!isValid({ instance: this.wanted.instance, publicKey, signature: proof }, text, this.migratedKeys))
-      throw foreign(`the node that listens there does not prove that it is actor ${this.wanted.actor}`);
+      throw foreign(`the remote node failed to prove that it is actor ${this.wanted.actor}`);
     this.calleeNonce = nonce;
   }
 
@@ -133,10 +133,10 @@ export class CalleeHandshake {
   /** Throws FOREIGN_NODE unless the caller has the key of the instance that it names. */
   requireProof(proof: proto.Proof | undefined): proto.Proof {
     const { actor, instance } = this.hello;
-    if (proof === undefined) throw foreign('the caller does not prove its identity');
+    if (proof === undefined) throw foreign('the caller failed to prove its identity');
     const publicKey = Buffer.from(this.said[KEY] ?? '', 'hex');
     if (!this.isProvedBy({ instance, publicKey, signature: proof.signature }))
-      throw foreign(`the caller does not prove that it is actor ${actor} with the data directory ${instance}`);
+      throw foreign(`the caller failed to prove that it is actor ${actor} with the data directory ${instance}`);
     return proof;
   }
 

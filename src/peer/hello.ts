@@ -42,12 +42,11 @@ export function helloMetadata(hello: Hello): Record<string, string> {
 /** Reads the caller's hello. Throws FOREIGN_NODE where it is none, or can't be read. */
 export function readHello(call: CallContext): Hello {
   const versions = parseVersions(call.metadata('flotilla-protocol') ?? '');
-  if (versions === undefined) throw foreign('the caller is no Flotilla node: it names no protocol version');
+  if (versions === undefined) throw foreign('the caller is not a Flotilla node: it sent no protocol version');
   const link = call.metadata('flotilla-link');
-  if (link !== 'control' && link !== 'bulk') throw foreign('the caller does not say which link it opens');
+  if (link !== 'control' && link !== 'bulk') throw foreign('the caller did not specify a link type');
   const address = call.metadata('flotilla-address') ?? '';
-  if (!isAddress(address))
-    throw foreign(`the caller says that it is at ${JSON.stringify(address)}, which can't be dialled`);
+  if (!isAddress(address)) throw foreign(`the caller advertises the invalid address ${JSON.stringify(address)}`);
   return {
     clusterId: call.metadata('flotilla-cluster') ?? '',
     actor: actorId(wholeNumber(call, 'flotilla-actor', LIMITS.actorIdMax)),
@@ -89,9 +88,8 @@ export function checkAddressee(
   const { wanted } = hello;
   if (wanted.actor !== actor || wanted.instance !== instance)
     throw foreign(
-      `actor ${hello.actor} looks for actor ${wanted.actor} here, and this is actor ${actor}` +
-        `${wanted.actor === actor ? ' on another data directory' : ''}: that address leads to another node than the ` +
-        'caller believes',
+      `actor ${hello.actor} expected actor ${wanted.actor} at this address, but this is actor ` +
+        `${actor}${wanted.actor === actor ? ' on another data directory' : ''}; check the peer addresses`,
     );
   requireCommonVersion(`actor ${hello.actor}`, hello.versions, versions);
 }
@@ -104,14 +102,14 @@ export function checkAddressee(
 export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'boots'>, lastBoot: Boot): void {
   const { actor, bootCounter, boots } = hello;
   if (bootCounter > lastBoot.bootCounter + LIMITS.longestJump)
-    throw foreign(`actor ${actor} says it is at start ${bootCounter}, which can't follow ${lastBoot.bootCounter}`);
+    throw foreign(`actor ${actor} reports boot count ${bootCounter}, which can't follow ${lastBoot.bootCounter}`);
   const seen = boots.at(lastBoot.bootCounter - bootCounter - 1);
   if (bootCounter >= lastBoot.bootCounter && (seen === undefined || seen === lastBoot.bootId)) return;
   throw new FlotillaError(
     'ROLLED_BACK',
-    `actor ${actor} says it is at start ${bootCounter}, and start ${lastBoot.bootCounter} of it was seen here, which ` +
-      'its data knows nothing of: its disk was rolled back, and it may have forgotten what it promised; it must not ' +
-      'take part again on this data',
+    `actor ${actor} reports boot count ${bootCounter}, but its data has no record of boot ` +
+      `${lastBoot.bootCounter}, which this node has seen: its disk was rolled back and it may have lost ` +
+      'votes or entries; it must not rejoin with this data',
   );
 }
 
@@ -127,14 +125,14 @@ function wholeNumber(call: CallContext, key: string, max: number): number {
   const text = call.metadata(key) ?? '';
   const value = Number(text);
   if (!/^\d{1,16}$/.test(text) || value < 1 || value > max)
-    throw foreign(`${key}: ${JSON.stringify(text)} is no number from 1 to ${max}`);
+    throw foreign(`${key}: ${JSON.stringify(text)} is not a number from 1 to ${max}`);
   return value;
 }
 
 function bootIds(call: CallContext): string[] {
   const ids = (call.metadata('flotilla-boot-ids') ?? '').split(',');
   const valid = ids.length <= LIMITS.bootsRemembered && ids.every((id) => /^[0-9a-f]{16}$/.test(id));
-  if (!valid) throw foreign('flotilla-boot-ids: is no list of ids of starts');
+  if (!valid) throw foreign('flotilla-boot-ids: is not a valid list of boot ids');
   return ids;
 }
 

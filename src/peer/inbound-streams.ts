@@ -195,7 +195,7 @@ export class InboundStreams {
     const { clusterId, self, membership } = this.options;
     const { migratedKeys } = membership;
     if (this.former.has(instance))
-      throw foreign(`actor ${actor} is no member of cluster ${clusterId} any more: it was removed`);
+      throw foreign(`actor ${actor} is no longer a member of cluster ${clusterId}: it was removed`);
     const newcomer = this.newcomers.get(actor);
     const holder = newcomer ?? this.members.get(actor);
     if (holder?.instance === instance) return;
@@ -206,13 +206,13 @@ export class InboundStreams {
     if (!isVouched && (actor === self.actor || !migratedKeys?.isBootstrapping))
       throw foreign(
         holder === undefined
-          ? `actor ${actor} is no member of cluster ${clusterId}, as far as this node's log tells, and nobody that ` +
-              'this node knows vouches for it'
-          : `actor ${actor} comes with the data directory ${instance}, and the member of that name has ` +
-              `${holder.instance}: only the one that was taken in last may take part`,
+          ? `actor ${actor} is not a member of cluster ${clusterId} according to this node's ` +
+              'log, and no known member vouches for it'
+          : `actor ${actor} has the data directory ${instance}, but the member with that id has ` +
+              `${holder.instance}; only the most recently added one can participate`,
       );
     if (newcomer === undefined && this.newcomers.size >= LIMITS.peerAddresses)
-      throw foreign(`more than ${LIMITS.peerAddresses} nodes have joined since this one was away`);
+      throw foreign(`more than ${LIMITS.peerAddresses} nodes have joined while this node was offline`);
     this.newcomers.set(actor, { actor, instance, address, index: voucher?.index ?? 0 });
   }
 

@@ -200,7 +200,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
         const fields = { peer, group, from, reason: error.message };
-        this.options.logger.debug(fields, 'a peer could not give records that are damaged here');
+        this.options.logger.debug(fields, 'failed to fetch records from a peer to repair corruption');
       }
     }
     return [];
@@ -209,7 +209,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   /** Committed records as another member holds them; none where it does not. Throws where it can't be asked. */
   async fetchFrom(actor: ActorId, group: GroupId, range: { from: LogIndex; to: LogIndex }): Promise<LogRecord[]> {
     const peer = this.peers.get(actor);
-    if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is no peer of this node`);
+    if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is not a peer of this node`);
     // A connection of its own: records that are sought again must not hold up those that are new.
     const { security, key, membership } = this.options;
     const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
@@ -250,7 +250,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       vouchers: () => this.ownVouchers(),
       queueBytes: link === 'control' ? LIMITS.peerControlBytes : LIMITS.peerBulkBytes,
       onState: (state) => {
-        logger.debug({ peer: actor, link, state }, 'a link has changed');
+        logger.debug({ peer: actor, link, state }, 'a peer link changed state');
         if (state === 'open') peer.accepted();
         if (link !== 'control') return;
         const [address] = peer.addresses.all;

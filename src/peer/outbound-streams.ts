@@ -108,7 +108,7 @@ export class OutboundStreams {
     const { size } = this.forwards;
     const isFull = size > 0 && this.forwardedBytes + bytes > LIMITS.pendingProposalBytes;
     if (isFull || size >= LIMITS.pendingProposals) {
-      const why = 'too many batches wait for the leader; nothing was proposed: try again';
+      const why = 'too many batches are waiting for the leader; nothing was proposed: try again';
       return Promise.reject(new FlotillaError('TOO_MANY_REQUESTS', why));
     }
     const requestId = ++this.lastRequest;
@@ -143,7 +143,7 @@ export class OutboundStreams {
       });
       return;
     }
-    const { code = '', message = 'the leader answered nothing' } = outcome?.value ?? {};
+    const { code = '', message = 'the leader sent an empty response' } = outcome?.value ?? {};
     // A code of a later version says nothing here, and what is not known is not called a failure.
     pending.reject(new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message));
   }
@@ -250,6 +250,6 @@ function connectionTo(
 /** A node that has not proved to be the peer must not make this one set its data aside, or leave the cluster. */
 function unproved(failure: FlotillaError | undefined): FlotillaError | undefined {
   return failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED'
-    ? foreign(`the node that listens there does not prove its identity, and says: ${failure.message}`)
+    ? foreign(`the remote node failed to prove its identity and reported: ${failure.message}`)
     : failure;
 }

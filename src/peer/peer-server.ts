@@ -120,7 +120,7 @@ export class PeerServer {
       if (!inbound.current)
         return this.letIn(inbound, request.proof, () => stream.send({ requestId: 0, outcome: undefined }));
       if (underWay >= LIMITS.pendingProposals)
-        throw new FlotillaError('TOO_MANY_REQUESTS', 'more batches are under way than a node may forward');
+        throw new FlotillaError('TOO_MANY_REQUESTS', 'too many forwarded batches are in flight');
       underWay++;
       const answer = (proposed: Promise<Proposed>): void =>
         void outcomeOf(proposed).then(
@@ -222,8 +222,7 @@ export class PeerServer {
 
   private async recognised<Result>(origin: string, recognise: () => Promise<Result>): Promise<Result> {
     try {
-      if (!this.isOpen)
-        throw new FlotillaError('NOT_READY', 'the node does not take part in the cluster yet, or no longer');
+      if (!this.isOpen) throw new FlotillaError('NOT_READY', 'the node is not currently participating in the cluster');
       return await recognise();
     } catch (error) {
       if (error instanceof FlotillaError) this.options.logRefusal(`${origin} was refused`, error);
@@ -266,7 +265,7 @@ function predecessorIn(request: proto.JoinRequest, handshake: CalleeHandshake): 
   if (instance === '') return undefined;
   if (handshake.isProvedBy({ instance, publicKey, signature })) return instance;
   const { actor } = handshake.hello;
-  throw foreign(`actor ${actor} does not prove that it is the successor of the data directory ${instance}`);
+  throw foreign(`actor ${actor} failed to prove that it is the successor of the data directory ${instance}`);
 }
 
 /** What is said to a node that does not belong here. */

@@ -169,7 +169,7 @@ export class Members {
     } catch (cause) {
       throw new FlotillaError(
         'OUTCOME_UNKNOWN',
-        "the change of the members was begun and has not ended; look at the cluster's status",
+        'the membership change is still in progress; check "flotilla cluster status"',
         { cause },
       );
     } finally {
@@ -200,7 +200,7 @@ function isMembership(configuration: Configuration): configuration is Membership
 
 function refusedChange(why: ChangeRefusal | 'not the leader'): FlotillaError {
   if (why === 'not the leader')
-    return new FlotillaError('NOT_LEADER', 'this node does not lead; the members were not changed');
+    return new FlotillaError('NOT_LEADER', 'this node is not the leader; the members were not changed');
   return new FlotillaError(
     'MEMBERSHIP_CHANGING',
     `the members can't be changed now (${why}); nothing was changed: try again`,

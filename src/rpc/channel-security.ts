@@ -78,6 +78,6 @@ function isClusterAuthority(pem: string): boolean {
   try {
     return new X509Certificate(pem).subject.startsWith(`CN=${AUTHORITY_NAME}`);
   } catch (cause) {
-    throw invalidArgument(`the authority's certificate is none: ${messageOf(cause)}`, { cause });
+    throw invalidArgument(`the CA certificate is invalid: ${messageOf(cause)}`, { cause });
   }
 }

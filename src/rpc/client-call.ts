@@ -177,7 +177,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   cancel(failure?: FlotillaError): void {
     this.failed ??= failure;
     offTheStack(() => this.surface.cancel());
-    this.stopReceiving?.(failure ?? new FlotillaError('CANCELLED', 'the call was cancelled here'));
+    this.stopReceiving?.(failure ?? new FlotillaError('CANCELLED', 'the call was cancelled locally'));
   }
 }
 

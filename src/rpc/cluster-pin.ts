@@ -39,7 +39,7 @@ export class ClusterPin {
 export function foreignCluster(who: string, clusterId: string, wanted: string | undefined): FlotillaError {
   return new FlotillaError(
     'FOREIGN_NODE',
-    `${who} cluster ${clusterId}, and this client to ${wanted}: name the hosts of one cluster, and begin with a new ` +
-      'client where it was restored or recovered',
+    `${who} cluster ${clusterId}, but this client belongs to ${wanted}; ` +
+      'list hosts of one cluster only, and create a new client after a restore or recovery',
   );
 }

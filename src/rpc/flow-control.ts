@@ -149,8 +149,8 @@ export class UnsentResponses {
     this.capacity = new Allowance({
       amount: limitBytes,
       refusal:
-        'this node holds as much for readers as it may, and they do not take it: use another node, or try again; ' +
-        'a slow reader should ask for less at a time',
+        "this node's send buffers are full because of slow readers; " +
+        'try again, use another node, or request less data at a time',
     });
   }
 
@@ -261,8 +261,8 @@ export class ResponseSender<Message> {
   endStalled(): void {
     this.options.reset();
     const why =
-      'nothing of this call was taken for long while other calls waited for the memory that it held: read on behind ' +
-      'the last event, and faster, or from another node';
+      'the reader was too slow while other calls were waiting for memory; ' +
+      'resume after the last event and read faster, or use another node';
     this.break(new FlotillaError('TOO_MANY_REQUESTS', why));
   }
 

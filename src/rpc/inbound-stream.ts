@@ -196,8 +196,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   evict(): void {
     this.refuse(
       'TOO_MANY_REQUESTS',
-      'the node holds as many bytes of requests as it may, and none of them has been on its way for longer than ' +
-        'this one: nothing was done, try again',
+      'the node reached its memory limit for requests and dropped this one, ' +
+        'the oldest incomplete request; nothing was done: try again',
     );
   }
 
@@ -243,13 +243,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     if (this.missingBytes > bytesMax)
       this.refuse(
         'MESSAGE_TOO_LARGE',
-        `the message of ${this.missingBytes} bytes is larger than the ${bytesMax} that this node takes`,
+        `the message of ${this.missingBytes} bytes is larger than this node's limit of ${bytesMax}`,
       );
     else if (this.prefix[0] !== 0 && (this.prefix[0] !== 1 || compression === undefined))
-      this.refuse(
-        'INVALID_ARGUMENT',
-        'a message says that it is compressed, and its call does not say how: grpc-encoding',
-      );
+      this.refuse('INVALID_ARGUMENT', 'received a compressed message without a grpc-encoding header');
   }
 
   private keep(piece: Buffer): void {
@@ -284,7 +281,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     if (this.prefixBytes > 0) {
       this.refuse('INVALID_ARGUMENT', 'the request ends within a message');
     } else if (!this.options.requestStream && length !== 1) {
-      this.refuse('INVALID_ARGUMENT', `the call takes one message, and ${length} were sent`);
+      this.refuse('INVALID_ARGUMENT', `expected one request message, but received ${length}`);
     } else {
       this.state = 'ended';
       this.unlist();

@@ -218,11 +218,11 @@ export class Inbound {
     const encoding = String(headers[COMPRESSION_HEADER] ?? 'identity');
     const compression = isCompression(encoding) ? encoding : undefined;
     if (method === undefined || (compression === undefined && encoding !== 'identity')) {
-      const unknown = `${path}: this node does not know this call; is it a Flotilla node of this version?`;
+      const unknown = `${path}: this node does not support this call; check its Flotilla version`;
       const error =
         method === undefined
           ? new FlotillaError('FOREIGN_NODE', unknown)
-          : invalidArgument(`grpc-encoding: ${encoding} is none of identity, gzip and deflate`);
+          : invalidArgument(`grpc-encoding: ${encoding} is not supported; use identity, gzip or deflate`);
       const accepted = { 'grpc-accept-encoding': 'identity,deflate,gzip' };
       refuseStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
       return;
@@ -316,6 +316,6 @@ export class Inbound {
 }
 
 function tooManyCalls(who: string): FlotillaError {
-  const message = `${who} has as many calls under way at this node as it may: use another one`;
+  const message = `${who} has too many calls in flight on this node; use another node`;
   return new FlotillaError('TOO_MANY_REQUESTS', message);
 }

@@ -250,7 +250,7 @@ class Listener {
 
 function refusal(host: string, port: number, cause: unknown): FlotillaError {
   let why = messageOf(cause);
-  if (hasCode(cause, 'EADDRINUSE')) why = 'another process listens there; stop it or choose another --port';
+  if (hasCode(cause, 'EADDRINUSE')) why = 'another process is using the port; stop it or choose another --port';
   if (hasCode(cause, 'EACCES')) why = 'not permitted; choose a --port above 1023';
   if (hasCode(cause, 'EADDRNOTAVAIL')) why = 'this host has no such address; check --host';
   return invalidArgument(`can't listen on port ${port} of ${host}: ${why}`, { cause });

@@ -13,7 +13,7 @@ const RETRY_TRAILER = 'grpc-retry-pushback-ms';
 const MESSAGE_LENGTH_MAX = 1024;
 
 export function callerGone(): FlotillaError {
-  return new FlotillaError('CANCELLED', 'the caller went away');
+  return new FlotillaError('CANCELLED', 'the caller disconnected');
 }
 
 /** The error to show to a caller. Unexpected errors reveal no details. */
@@ -103,8 +103,8 @@ function codeOfTransport(failed: StatusObject): ErrorCode {
 }
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
-  OUTCOME_UNKNOWN: 'the call broke off before an answer came',
-  FOREIGN_NODE: 'does not know this call; is it a Flotilla node of this version?',
+  OUTCOME_UNKNOWN: 'the call was interrupted before a response arrived',
+  FOREIGN_NODE: 'does not support this call; check that it is a Flotilla node of this version',
 };
 
 /**

@@ -69,11 +69,11 @@ function parsed(text: string): Ajv.AnySchema {
   try {
     schema = JSON.parse(text);
   } catch {
-    throw new SchemaError('', 'it is no JSON');
+    throw new SchemaError('', 'it is not valid JSON');
   }
   if (typeof schema === 'boolean' || (typeof schema === 'object' && schema !== null && !Array.isArray(schema)))
     return schema;
-  throw new SchemaError('', 'a schema is an object, true or false');
+  throw new SchemaError('', 'a schema must be an object, true or false');
 }
 
 /** In an order in which none brings all of the others along. */

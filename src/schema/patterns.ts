@@ -34,7 +34,7 @@ export class Patterns {
     const steps = stepsOf(source);
     this.steps += steps;
     if (this.steps > LIMITS.patternSteps)
-      throw new SyntaxError(`its patterns have more than ${LIMITS.patternSteps} steps, each repeat counted`);
+      throw new SyntaxError(`its patterns have more than ${LIMITS.patternSteps} steps with repetitions expanded`);
     const set = compileSet(source);
     return {
       test: (text) => {
@@ -54,7 +54,7 @@ function compileSet(source: string): Re2.RE2Set {
     set.add(RE2JS.translateRegExp(source));
     set.compile();
   } catch (error) {
-    throw new SyntaxError(`the pattern ${excerpt(source)} is none that RE2 takes: ${messageOf(error)}`);
+    throw new SyntaxError(`the pattern ${excerpt(source)} is not valid RE2 syntax: ${messageOf(error)}`);
   }
   return set;
 }

@@ -14,7 +14,7 @@ export function sizeOf(root: unknown): number {
 
   function visit(schema: unknown, place: string): void {
     if (++size > LIMITS.schemaValues)
-      throw new SchemaError('', `it has more than ${LIMITS.schemaValues} values, what it refers to counted each time`);
+      throw new SchemaError('', `it has more than ${LIMITS.schemaValues} values with references expanded`);
     if (typeof schema !== 'object' || schema === null) return;
     for (const [key, value] of Object.entries(schema)) {
       const at = `${place}/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`;
@@ -25,7 +25,8 @@ export function sizeOf(root: unknown): number {
   }
 
   function follow(reference: string, at: string): void {
-    if (open.has(reference)) throw new SchemaError(at, 'it refers to itself: write out as many levels as there are');
+    if (open.has(reference))
+      throw new SchemaError(at, 'recursive references are not supported; define each level explicitly');
     open.add(reference);
     visit(referred(root, reference, at), reference.slice(1));
     open.delete(reference);
@@ -36,16 +37,16 @@ export function sizeOf(root: unknown): number {
 }
 
 function refuseUnbounded(key: string, value: unknown, at: string): void {
-  if (key === '$async' && value === true) throw new SchemaError(at, 'it is no keyword of the standard');
+  if (key === '$async' && value === true) throw new SchemaError(at, 'not a standard keyword');
   // Ajv takes it for the one of OpenAPI.
   if (key === 'nullable' && typeof value === 'boolean')
-    throw new SchemaError(at, 'it is no keyword of the standard: write "null" among the types');
+    throw new SchemaError(at, 'not a standard keyword; add "null" to the types instead');
   if (typeof value !== 'string') return;
   if (key === '$dynamicRef' || key === '$recursiveRef')
-    throw new SchemaError(at, 'dynamic references are not taken: use "$ref"');
-  if (key === '$id' && at !== '/$id') throw new SchemaError(at, 'only the whole schema has an "$id"');
+    throw new SchemaError(at, 'dynamic references are not supported: use "$ref"');
+  if (key === '$id' && at !== '/$id') throw new SchemaError(at, '"$id" is allowed only at the schema root');
   if (key === '$schema' && value.replace(/#$/, '') !== DIALECT)
-    throw new SchemaError(at, `${excerpt(value)} is another dialect: write one of ${DIALECT}`);
+    throw new SchemaError(at, `${excerpt(value)} is an unsupported dialect; use ${DIALECT}`);
 }
 
 /** Nothing that could mean something else to Ajv: no anchor, no other document, no "%2F". */
@@ -53,12 +54,12 @@ const REFERENCE = /^#(\/[\w$.~-]+)*$/;
 
 function referred(root: unknown, reference: string, at: string): unknown {
   if (!REFERENCE.test(reference))
-    throw new SchemaError(at, `${excerpt(reference)} is not "#/$defs/NAME": copy what it means into "$defs"`);
+    throw new SchemaError(at, `${excerpt(reference)} is not "#/$defs/NAME": copy the referenced schema into "$defs"`);
   let schema = root;
   for (const part of reference.split('/').slice(1)) {
     const name = part.replaceAll('~1', '/').replaceAll('~0', '~');
     if (typeof schema !== 'object' || schema === null || !Object.hasOwn(schema, name))
-      throw new SchemaError(at, `${excerpt(reference)} leads to nothing`);
+      throw new SchemaError(at, `${excerpt(reference)} cannot be resolved`);
     schema = (schema as Readonly<Record<string, unknown>>)[name];
   }
   return schema;

@@ -31,7 +31,7 @@ export class ClusterKey {
     const secret = Buffer.from(written.slice(PREFIX.length), 'base64url');
     const key = new ClusterKey(secret);
     if (secret.byteLength === SECRET_BYTES && key.text === written) return key;
-    throw invalidArgument('it holds no cluster key; make one with: flotilla keygen');
+    throw invalidArgument('not a valid cluster key; create one with: flotilla keygen');
   }
 
   /** What stands in the file, without the end of the line. */

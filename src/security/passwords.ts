@@ -19,7 +19,7 @@ const OF_NOBODY = textOf(COSTS, Buffer.alloc(SALT_BYTES), Buffer.alloc(HASH_BYTE
 export class Passwords {
   private readonly turn = new Allowance({
     amount: 1,
-    refusal: 'too many log in at once: use another node, or try again',
+    refusal: 'too many concurrent logins; try again or use another node',
   });
 
   /** Rejects with TOO_MANY_REQUESTS. */

@@ -44,6 +44,8 @@ export class TokenKeys {
         reason = cause;
       }
     }
-    throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token is none of this cluster', { cause: reason });
+    throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token is not valid for this cluster', {
+      cause: reason,
+    });
   }
 }

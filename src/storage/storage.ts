@@ -191,7 +191,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     const present = this.stores.get(created.group);
     if (present !== undefined) {
       if (this.directory.identity.clusterId !== undefined || !present.untouched) {
-        throw new FlotillaError('INVALID_ARGUMENT', `group ${created.group} exists already in ${path}`);
+        throw new FlotillaError('INVALID_ARGUMENT', `group ${created.group} already exists in ${path}`);
       }
       this.stores.delete(created.group);
       await present.close(false);

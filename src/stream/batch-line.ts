@@ -13,7 +13,10 @@ export class BatchLine {
   /** Rejects with TOO_MANY_REQUESTS. */
   async run<Result>(bytes: number, look: () => Promise<Result>): Promise<Result> {
     if (this.waiting > 0 && this.waitingBytes + bytes > LIMITS.uncheckedBytes)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits to be checked; nothing was done: try again');
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        'too many batches are waiting for validation; nothing was done: try again',
+      );
     this.waiting++;
     this.waitingBytes += bytes;
     const looked = this.last.then(look);

@@ -121,12 +121,18 @@ export class ConditionLookup {
       if (after === undefined) continue;
       const which = `conditions[${at}].after: event ${formatEventId(after)}`;
       if (this.isRemoved(after))
-        return new FlotillaError('POSITION_REMOVED', `${which} was removed, and so may be what came behind it`);
+        return new FlotillaError(
+          'POSITION_REMOVED',
+          `${which} was removed by retention, and later events may have been too`,
+        );
       if (after.counter >= nextCounter)
-        return new FlotillaError('POSITION_MISMATCH', `${which} lies past the end of the stream`);
+        return new FlotillaError('POSITION_MISMATCH', `${which} is past the end of the stream`);
       const actor = (await this.options.events.locate(after.counter))?.id.actor;
       if (actor !== undefined && actor !== after.actor)
-        return new FlotillaError('POSITION_MISMATCH', `${which} is none of this stream; is it of another one?`);
+        return new FlotillaError(
+          'POSITION_MISMATCH',
+          `${which} does not belong to this stream; check the id and the stream name`,
+        );
     }
     return undefined;
   }

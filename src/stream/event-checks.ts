@@ -107,7 +107,7 @@ function compiledStored(glob: string, text: string): JsonSchema {
   try {
     return new JsonSchema(text);
   } catch (cause) {
-    const message = `the schema of ${excerpt(glob)} is not known here: ${messageOf(cause)}; upgrade this node`;
+    const message = `the schema of ${excerpt(glob)} is not supported: ${messageOf(cause)}; upgrade this node`;
     throw new FlotillaError('UPGRADE_NEEDED', message, { cause });
   }
 }
@@ -146,7 +146,7 @@ function* checking(
   if (first === undefined) return { body: sent };
   const areTooMany = broken.length > LIMITS.deadLettersPerBatch;
   if (keepsDeadLetters && !areTooMany) return { body: withDeadLetters(reader, broken), sent };
-  const why = areTooMany ? `, and more than ${LIMITS.deadLettersPerBatch} of a batch are not kept as dead letters` : '';
+  const why = areTooMany ? `, and the batch exceeds the limit of ${LIMITS.deadLettersPerBatch} dead letters` : '';
   const message = `events[${first.position}].${first.reason}${why}; nothing was appended`;
   const code = first.reason === NAMELESS ? 'INVALID_ARGUMENT' : 'SCHEMA_VIOLATION';
   return { body: sent, refusal: new FlotillaError(code, message) };

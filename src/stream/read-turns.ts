@@ -35,7 +35,10 @@ export class ReadTurns implements Turns {
       if (this.waiting.push(resolve)) this.clock.soon(() => this.admit());
       else
         reject(
-          new FlotillaError('TOO_MANY_REQUESTS', 'too many reads wait for this node: use another one, or try again'),
+          new FlotillaError(
+            'TOO_MANY_REQUESTS',
+            'too many reads are queued on this node; try again or use another node',
+          ),
         );
     });
   }

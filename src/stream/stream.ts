@@ -150,14 +150,14 @@ export class Stream {
     if (writer !== undefined)
       throw new FlotillaError(
         'PERMISSION_DENIED',
-        `only producer "${writer}" writes to this stream, and what it stores`,
+        `only producer "${writer}" may write to this stream, and only durable events`,
       );
     const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
     const isChecked = !this.line.isEmpty || this.checks.areNeededFor(body);
     const { refusal } = isChecked ? await this.line.run(body.body.byteLength, check) : {};
     if (refusal !== undefined) throw refusal;
     if (this.group.role !== 'leader')
-      throw new FlotillaError('NOT_LEADER', 'this node does not lead any more; nothing was done: try again');
+      throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
     return { body, timestampMs: this.options.clock.utcMs() };
   }
 
@@ -197,7 +197,7 @@ export class Stream {
   ): Promise<Proposed> {
     const { body: sent, stamp = NO_PRODUCER, conditions = [], progress, isOwn = false } = batch;
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
-      throw new FlotillaError('NOT_READY', 'the stream has just been made, and takes events in a moment: try again');
+      throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
       const { check, unplaced } = this.goesInLine(sent) ? await this.lookInLine(sent) : {};
@@ -258,7 +258,7 @@ export class Stream {
     if (producer?.openedAs === id) return { id: producer.id, epoch: producer.epoch, sequence: producer.sequence };
     throw new FlotillaError(
       'PRODUCER_FENCED',
-      `name: another client has opened producer "${name}" at the same time, and later`,
+      `name: another client opened producer "${name}" concurrently and took it over`,
     );
   }
 

@@ -51,5 +51,5 @@ export class Subscribers {
 }
 
 export function unknownChannel(name: string): FlotillaError {
-  return new FlotillaError('NOT_FOUND', `the stream has no channel "${name}"`);
+  return new FlotillaError('NOT_FOUND', `channel "${name}" not found`);
 }

@@ -57,7 +57,7 @@ export function parseNetwork(text: string): Network {
   const bits = family === 4 ? 32 : 128;
   const prefix = Number(length ?? bits);
   if (family !== 0 && prefix <= bits) return { address, prefix };
-  throw new Error(`${JSON.stringify(text)} is no network, such as 10.0.0.0/8 or fd00::/8, and no address`);
+  throw new Error(`${JSON.stringify(text)} is not a valid address or network, such as 10.0.0.0/8 or fd00::/8`);
 }
 
 function isPublic(address: string): boolean {

@@ -16,7 +16,7 @@ export function checkSecret(secret: string, field: string): void {
   const key = keyOf(secret);
   const isWhole = PREFIX + key.toString('base64') === secret;
   if (isWhole && key.byteLength >= BYTES_MIN && key.byteLength <= BYTES_MAX) return;
-  throw invalidArgument(`${field}: it must be ${PREFIX} and the Base64 of ${BYTES_MIN} to ${BYTES_MAX} random bytes`);
+  throw invalidArgument(`${field}: must be ${PREFIX} and the Base64 of ${BYTES_MIN} to ${BYTES_MAX} random bytes`);
 }
 
 /** What a receiver holds `webhook-signature` against; one for each secret. */

@@ -19,7 +19,11 @@ test('a limit is a kind of call, a number and a time, and may be for all callers
   ]);
   assert.deepEqual(parseRateLimits(limits.map(formatRateLimit)), limits);
   for (const wrong of ['', '10/s', 'append', 'append=0/s', 'append=1/d', 'write=1/s', 'append=1/s:all', 'append=1.5/s'])
-    assert.throws(() => parseRateLimits([wrong]), { message: /is no limit such as append=10000\/s.*monitor$/ }, wrong);
+    assert.throws(
+      () => parseRateLimits([wrong]),
+      { message: /is not a valid rate limit; use a form such as append=10000\/s.*monitor$/ },
+      wrong,
+    );
 });
 
 test('what a limit allows can be had at once, and comes back at its pace', () => {

@@ -124,8 +124,8 @@ test('a refused line ends the run, with what was acknowledged and the exit code 
   assert.deepEqual([bad.code, bad.stdout], [1, `${id(1)}\n`]);
   assert.equal(
     bad.stderr,
-    '1 events, up to line 1, are appended; nothing after that\n' +
-      'error: line 2.data: it must be a string (INVALID_ARGUMENT)\n',
+    '1 events, up to line 1, were appended; nothing after that\n' +
+      'error: line 2.data: must be a string (INVALID_ARGUMENT)\n',
   );
   node.onBatch = () => ({ failure: { code: 'MESSAGE_TOO_LARGE', message: 'too large: the limit is 3' } });
   const refused = await runCli(at('produce', '-n', '/b', '-d', 'x'));
@@ -158,7 +158,7 @@ test('a line that the node refuses ends the input: all before it are there, noth
     assert.equal(code, 1);
     assert.match(
       stderr,
-      /^5 events, up to line 5, are appended; nothing after that\nerror: line 6\.data: 101 bytes are more[^;]*\n$/,
+      /^5 events, up to line 5, were appended; nothing after that\nerror: line 6\.data: 101 bytes exceed[^;]*\n$/,
     );
     assert.deepEqual(log.texts(), texts.slice(0, 5));
   }
@@ -241,7 +241,10 @@ test('a produce that was forgotten while its answer was lost ends with 4, behind
   assert.deepEqual([code, said.stdout], [4, `${id(1)}\n`]);
   assert.match(
     said.stderr,
-    /up to line 1, are appended; that of line 2 may be, or not; .*\nerror: .*forgotten \(OUTCOME_UNKNOWN\)\n$/,
+    new RegExp(
+      'up to line 1, were appended; line 2 may or may not have been appended; ' +
+        '.*\\nerror: .*forgotten \\(OUTCOME_UNKNOWN\\)\\n$',
+    ),
   );
 });
 
@@ -278,7 +281,7 @@ test('Ctrl-C ends a tail with 0 and a produce with 130, which tells how far it c
   while (!printed.includes(`${id(4)}\n`)) await once(produce.stdout, 'data');
   produce.kill('SIGINT');
   assert.deepEqual(await once(produce, 'close'), [130, null]);
-  assert.equal(stderr, 'interrupted: 2 events, up to line 2, are appended; nothing after that\n');
+  assert.equal(stderr, 'interrupted: 2 events, up to line 2, were appended; nothing after that\n');
 });
 
 test('Ctrl-C ends a read whose reader has stalled', async () => {
@@ -373,7 +376,7 @@ test('standard input that can not be read is a failure, not an empty input', asy
   for (const args of [at('produce', '-n', '/a', '--stdin'), at('produce', '--ndjson'), at('import')]) {
     const { code, stderr } = await runCliWith([directory, 'ignore', 'pipe'], args);
     assert.equal(code, 1);
-    assert.match(stderr, /^no event is appended; nothing after that\nerror: the input can't be read: EISDIR/);
+    assert.match(stderr, /^no events were appended; nothing after that\nerror: the input can't be read: EISDIR/);
   }
   closeSync(directory);
 });
@@ -390,7 +393,7 @@ test('what is not UTF-8 on the command line is refused; U+FFFD that was typed is
   };
   const [code, stderr] = await shell(`-n /a -d "$(printf 'a\\377')"`);
   assert.equal(code, 2);
-  assert.match(stderr, /^error: argument "a\ufffd" is not UTF-8, .*--stdin\n$/);
+  assert.match(stderr, /^error: argument "a\ufffd" is not UTF-8; .*--stdin\n$/);
   assert.deepEqual(await shell(`-n /a -d "$(printf 'a\\357\\277\\275')"`), [0, '']);
   assert.deepEqual(log.texts(), ['a\ufffd']);
 });

@@ -91,7 +91,10 @@ test('import gives new ids, also to parents that came earlier; the rest of an ex
   assert.equal(log.texts().length, 1, 'nothing was appended');
   const imported = await runCli(at('import', file));
   assert.deepEqual([imported.code, imported.stdout], [0, 'Imported 5 events\n']);
-  assert.match(imported.stderr, /^warning: 1 events lost their parent: it is not among the events before them/);
+  assert.match(
+    imported.stderr,
+    /^warning: 1 events lost their parent id because the parent is not earlier in the import/,
+  );
   const { stdout } = await runCli(at('export', '-s', '1.1'));
   const events: EventJson[] = stdout
     .trimEnd()
@@ -121,7 +124,7 @@ test('a bad line ends the import: all before it are imported, and the message na
   for (const [bad, message] of [
     [
       line({ namespace: '/g', id: '7654' }),
-      /^5000 events, up to line 5000, are appended; nothing after that\nerror: line 5001\.id: /,
+      /^5000 events, up to line 5000, were appended; nothing after that\nerror: line 5001\.id: /,
     ],
     [line({ namespace: '/$x' }), /\nerror: line 5001\.namespace: /],
   ] as const) {

@@ -166,7 +166,7 @@ describe('a server process', { concurrency: 4 }, () => {
     it(`a defect that ${behaviour} ends it at once, without an orderly stop, and logs its stack`, async () => {
       const { code, out, err } = await serve([behaviour]).closed;
       assert.equal(code, 1);
-      assert.match(err, new RegExp(`^error: a defect ended the node: ${message}`));
+      assert.match(err, new RegExp(`^error: an internal error stopped the node: ${message}`));
       assert.equal(err.split('\n').length, 2);
       assert.match(out, new RegExp(`"level":"fatal".*${message}.*stack`));
       assert.doesNotMatch(out, /"msg":"stop"/);

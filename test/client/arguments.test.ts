@@ -255,7 +255,7 @@ test('every call takes a signal, and ends with it', async () => {
   const client = clientOf((await cluster(1)).nodes);
   for (const [name, args] of Object.entries(RIGHT) as [Call, readonly unknown[]][]) {
     const stopped = outcomeOf(client, name, [...args, { signal: AbortSignal.abort() }]);
-    await assert.rejects(stopped, { code: 'CANCELLED', message: /stopped by its signal/ }, name);
+    await assert.rejects(stopped, { code: 'CANCELLED', message: /aborted by its signal/ }, name);
     await assert.rejects(
       outcomeOf(client, name, [...args, { signal: 5 }]),
       refusal('INVALID_ARGUMENT', 'signal: '),

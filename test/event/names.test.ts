@@ -50,8 +50,8 @@ describe('namespace', () => {
     ['a lone high surrogate in the middle', '/\ud800a', /lone surrogate/],
     ['a lone low surrogate', '\udc00/a', /lone surrogate/],
     ['surrogates in the wrong order', '\udc00\ud800', /lone surrogate/],
-    ["the system's prefix", '/$', /the system's/],
-    ["the system's names", '/$parked/a', /the system's/],
+    ["the system's prefix", '/$', /is reserved/],
+    ["the system's names", '/$parked/a', /is reserved/],
   ];
   for (const [what, namespace, why] of refused) {
     test(`refuses ${what} and names the field`, () => {

@@ -211,7 +211,7 @@ describe('HTTP API', () => {
     assert.equal((await post(url, large)).status, 201);
     assert.equal((await post(url, `[${large},${large}]`)).status, 413);
     const many = JSON.stringify(Array.from({ length: LIMITS.httpBatchEvents + 1 }, () => ({ namespace: '/a' })));
-    assert.match(await (await post(url, many)).text(), /more than the 8192/);
+    assert.match(await (await post(url, many)).text(), /exceeds the limit of 8192/);
   });
 
   it('what fails once the answer has begun cuts the connection: half a page is not taken for a whole one', async () => {

@@ -78,7 +78,7 @@ describe('compression over HTTP', () => {
     const body = zstdCompressSync?.('{"namespace":"/a"}') ?? Buffer.from('{"namespace":"/a"}');
     const answer = await post(url, body, { 'content-encoding': 'zstd' });
     if (zstdCompressSync !== undefined) assert.deepEqual([answer.status, taken], [201, ['/a']]);
-    else assert.match(await answer.text(), /content-encoding: it must be gzip, or left out/);
+    else assert.match(await answer.text(), /content-encoding: must be gzip, or omitted/);
   });
 
   it('what is not compressed as it says, or is cut short, is refused', async () => {
@@ -86,10 +86,10 @@ describe('compression over HTTP', () => {
     const url = await taking(taken);
     const whole = gzipSync('{"namespace":"/a"}');
     for (const [body, encoding, detail] of [
-      [Buffer.from('{"namespace":"/a"}'), 'gzip', /not what its content-encoding says/],
-      [whole.subarray(0, -9), 'gzip', /not what its content-encoding says/],
-      [whole, 'gzip, gzip', /content-encoding: it must be gzip/],
-      [whole, 'constructor', /content-encoding: it must be gzip/],
+      [Buffer.from('{"namespace":"/a"}'), 'gzip', /does not match its content-encoding/],
+      [whole.subarray(0, -9), 'gzip', /does not match its content-encoding/],
+      [whole, 'gzip, gzip', /content-encoding: must be gzip/],
+      [whole, 'constructor', /content-encoding: must be gzip/],
     ] as const) {
       const answer = await post(url, body, { 'content-encoding': encoding });
       assert.deepEqual([answer.status, detail.test(await answer.text())], [400, true]);

@@ -236,7 +236,7 @@ describe('HTTP server', () => {
     });
     await assert.rejects(second.listen('127.0.0.1', port), (error: unknown) => {
       assert.ok(error instanceof FlotillaError);
-      assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}.*taken.*--http-port`));
+      assert.match(error.message, new RegExp(`127\\.0\\.0\\.1:${port}.*in use.*--http-port`));
       return true;
     });
     await second.close();

@@ -54,9 +54,9 @@ describe('JSON texts of a body', () => {
   it('what is no JSON is refused, or left to JSON.parse', () => {
     for (const body of ['[1,]', '[1 2]', '[{"a":1]]', '{} {}', '', ' ', '[,1]', '["a""b"]'])
       assert.throws(() => textsOf(new ValueCutter(), body, 1).map((text) => JSON.parse(text)), SyntaxError, body);
-    assert.throws(() => textsOf(new ValueCutter(), '[1'), refusal(/ends within an array/));
+    assert.throws(() => textsOf(new ValueCutter(), '[1'), refusal(/unterminated array/));
     assert.throws(() => textsOf(new ValueCutter(), '[1}'), refusal(/brace/));
-    assert.throws(() => textsOf(new ValueCutter(), '[1] 2'), refusal(/something follows/));
+    assert.throws(() => textsOf(new ValueCutter(), '[1] 2'), refusal(/unexpected data after/));
   });
 
   it('lines are numbered, blank ones as well, and what is blank between them is one text', () => {
@@ -80,7 +80,7 @@ describe('JSON texts of a body', () => {
     const long = Buffer.alloc(LIMITS.httpEventBytes / 2 + 1, 'x');
     for (const cutter of [new ValueCutter(), new LineCutter()]) {
       assert.deepEqual([...cutter.take(long)], []);
-      assert.throws(() => [...cutter.take(long)], refusal(/more than the \d+ bytes/));
+      assert.throws(() => [...cutter.take(long)], refusal(/exceeds the HTTP limit of \d+ bytes/));
       const other = cutter instanceof LineCutter ? new LineCutter() : new ValueCutter();
       assert.throws(() => [...other.take(Buffer.from('"\xff"', 'latin1')), ...other.end()], refusal(/UTF-8/));
     }

@@ -106,12 +106,12 @@ describe('websocket', () => {
     const caller = await new Caller(await apis.serve({ events: { readInto: readingOf([]) } })).open();
     await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up');
     const refusals: readonly (readonly [Record<string, unknown>, RegExp])[] = [
-      [{}, /^op: there are authenticate, subscribe/],
-      [{ op: { toString: 1 }, id: [[]] }, /^op: there are authenticate, subscribe/],
-      [{ op: 'subscribe' }, /^subscribe.id: it is missing/],
-      [{ op: 'subscribe', id: 't' }, /^id: another/],
+      [{}, /^op: must be one of authenticate, subscribe/],
+      [{ op: { toString: 1 }, id: [[]] }, /^op: must be one of authenticate, subscribe/],
+      [{ op: 'subscribe' }, /^subscribe.id: is missing/],
+      [{ op: 'subscribe', id: 't' }, /^id: already used by another/],
       [{ op: 'subscribe', id: 'u', group: 'g', glob: ['/a'] }, /^glob: a group/],
-      [{ op: 'unsubscribe', id: 'u' }, /^id: there is no/],
+      [{ op: 'unsubscribe', id: 'u' }, /^id: subscription not found/],
       [{ op: 'ack', id: 't', acknowledge: [1] }, /^count: /],
       [{ op: 'publish', events: [1] }, /^events\[0\]: not a JSON object/],
       [{ op: 'publish', events: [{ namespace: 1 }] }, /^events\[0\]\.namespace: /],
@@ -145,7 +145,7 @@ describe('websocket', () => {
     assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 3, 'refusals are told');
     for (const caller of [known, silent]) {
       const [second] = await caller.ask({ op: 'authenticate', credential: 'k' }, 'error');
-      assert.match(String(second?.['detail']), /this websocket has one/);
+      assert.match(String(second?.['detail']), /this WebSocket is already authenticated/);
     }
   });
 

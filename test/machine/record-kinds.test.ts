@@ -5,7 +5,7 @@ import { FIRST_VERSION, RECORD_KINDS, recordKindOf, refusalOfKind, VERSION_4 } f
 test('a kind of record is refused until the version that it belongs to is active', () => {
   const refusal = refusalOfKind('log-begin', 1, { since: 2 });
   assert.equal(refusal?.code, 'UPGRADE_NEEDED');
-  assert.match(refusal.message, /a log-begin record needs version 2, and version 1 is active/);
+  assert.match(refusal.message, /a log-begin record requires cluster version 2, but version 1 is active/);
   assert.equal(refusalOfKind('log-begin', 2, { since: 2 }), undefined);
   assert.equal(refusalOfKind('log-begin', 3, { since: 2 }), undefined);
 });

@@ -40,7 +40,7 @@ for (const [name, events] of [
       others.map((other) => other.actorId),
       name === 'cluster' ? [2, 3] : [],
     );
-    if (name !== 'cluster') await assert.rejects(recoverSurvivor({ dataDir, actor }), /nothing to recover from/);
+    if (name !== 'cluster') await assert.rejects(recoverSurvivor({ dataDir, actor }), /does not need recovery/);
     assert.deepEqual(filesIn(dataDir), before);
   });
 }
@@ -90,7 +90,7 @@ for (const file of ['hard-state', 'marker', 'segments/0000000001/header']) {
     const corrupt = join(path, 'groups/1', file);
     writeFileSync(corrupt, readFileSync(corrupt).fill(7));
     const before = filesIn(path);
-    const message = new RegExp(`cannot migrate .*${corrupt} is damaged.*No data was changed`);
+    const message = new RegExp(`cannot migrate .*${corrupt} is corrupt.*No data was changed`);
     await assert.rejects(migrateDirectory({ path, actor }), { code: 'DATA_LOSS', message });
     assert.deepEqual(filesIn(path), before);
   });

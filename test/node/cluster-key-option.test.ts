@@ -47,13 +47,13 @@ test('a key that every user of the machine may read is told', async () => {
   };
   assert.deepEqual(await warningsWith(0o100600), []);
   assert.deepEqual(await warningsWith(0o100640), [
-    'other users of this machine may read the cluster key in one.key: chmod 600 one.key',
+    'other users can read the cluster key in one.key; run: chmod 600 one.key',
   ]);
 });
 
 test('a file without a key is named, and what it holds is not repeated', async () => {
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['other.txt', 'missing'] }), [
-    '--cluster-key: other.txt: it holds no cluster key; make one with: flotilla keygen',
+    '--cluster-key: other.txt: not a valid cluster key; create one with: flotilla keygen',
     '--cluster-key: missing: ENOENT: no such file or directory',
   ]);
 });

@@ -10,7 +10,7 @@ describe('configuration: addresses', () => {
   for (const [text, why] of [
     ['', 'no port'],
     ['localhost', 'no port'],
-    ['localhost:', 'no port; it must'],
+    ['localhost:', 'not a valid port; it must'],
     [':3000', 'host is missing'],
     ['localhost:0', '1 to 65535'],
     ['localhost:65536', '1 to 65535'],
@@ -22,8 +22,8 @@ describe('configuration: addresses', () => {
     ['127.0.0.256:3000', 'IPv4'],
     ['http://a:3000', 'brackets'],
     ['a:1,b:2', 'brackets'],
-    ['a b:1', 'no host name'],
-    ['-a:1', 'no host name'],
+    ['a b:1', 'not a valid host name'],
+    ['-a:1', 'not a valid host name'],
   ] as const) {
     it(`${JSON.stringify(text)} is refused as a peer`, async () => {
       await refused(peers(text), '--peer-addr', why);

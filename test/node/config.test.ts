@@ -106,7 +106,7 @@ describe('configuration: sources', () => {
         FLOTILLA_PORT: 'x',
       },
     });
-    assert.deepEqual(warnings, ['FLOTILLA_SERVER_PEER_ADRR is no setting and has no effect']);
+    assert.deepEqual(warnings, ['FLOTILLA_SERVER_PEER_ADRR is not a known setting and has no effect']);
   });
 
   it('a port that Kubernetes has set is explained', async () => {
@@ -151,7 +151,7 @@ describe('configuration: file', () => {
   });
 
   for (const [what, file, ...words] of [
-    ['an unknown key', 'port: 1\nprot: 2\n', 'line 2', '"prot" is no setting', 'peer-addr'],
+    ['an unknown key', 'port: 1\nprot: 2\n', 'line 2', 'unknown setting "prot"', 'peer-addr'],
     ['a camel-case key', 'actorId: 2\n', '"actorId"'],
     ['a key of Object.prototype', '__proto__: 2\n', '"__proto__"'],
     ['the key config', 'config: other.yaml\n', '"config"'],
@@ -162,7 +162,7 @@ describe('configuration: file', () => {
     ['no value', 'port:\n', 'port (f.yaml, line 1)'],
     ['an unknown tag', 'port: !boom 1\n', 'line 1'],
     ['aliases without end', `peer-addr: [&a "a:1", ${'*a, '.repeat(40)}]\n`, 'line 1'],
-    ['more than it may be long', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'larger than'],
+    ['more than it may be long', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'exceeds the size limit'],
   ] as const) {
     it(`is refused with ${what}`, async () => {
       await refused({ file }, ...words);
@@ -251,7 +251,7 @@ describe('configuration: values', () => {
     const expected = ['https://shop.example', 'http://localhost', 'http://[::1]:8080', 'app://x'];
     assert.deepEqual((await resolved({ flags: { 'cors-origin': written } })).corsOrigins, expected);
     for (const text of ['*', 'null', 'https://*.example', 'shop.example', 'shop.example:443', 'https://a.example/b'])
-      await refused({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'no origin');
+      await refused({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'not a valid origin');
   });
 
   it('log settings are levels and module=level; the last one for a module holds', async () => {

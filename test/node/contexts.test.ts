@@ -19,13 +19,13 @@ test('contexts are read with the options that they give', () => {
 
 test('what is wrong is named, and not what is written there, which may be a secret', () => {
   const wrong: Readonly<Record<string, RegExp>> = {
-    'contexts:\n  a: { key: SECRET }': /^contexts\.a has "key", which is no setting; there are host, port,/,
-    'contexts:\n  a: { api-key: [SECRET] }': /^contexts\.a\.api-key is no single value$/,
-    'contexts:\n  a: SECRET': /^contexts\.a is no list of "key: value" lines$/,
-    'contexts:\n  a: }SECRET': /^line 2 is no YAML \([A-Z_]+\)$/,
+    'contexts:\n  a: { key: SECRET }': /^contexts\.a has the unknown setting "key"; valid settings: host, port,/,
+    'contexts:\n  a: { api-key: [SECRET] }': /^contexts\.a\.api-key must be a single value$/,
+    'contexts:\n  a: SECRET': /^contexts\.a must be a list of "key: value" lines$/,
+    'contexts:\n  a: }SECRET': /^line 2 is not valid YAML \([A-Z_]+\)$/,
     SECRET: /^it has no "contexts:"$/,
-    'current-context: SECRET': /^current-context is none of its contexts$/,
-    'context: {}': /^the file has "context", which is no setting; there are current-context, contexts$/,
+    'current-context: SECRET': /^current-context does not name a defined context$/,
+    'context: {}': /^the file has the unknown setting "context"; valid settings: current-context, contexts$/,
   };
   for (const [text, message] of Object.entries(wrong))
     assert.throws(

@@ -38,7 +38,7 @@ test('a certificate that can not be used is refused at the start, with its optio
   assert.match(await problemsOf('own.pem', 'none.key'), /^--tls-key: none\.key: ENOENT/);
   assert.match(await problemsOf('own.key', 'own.key'), /^--tls-cert: own\.key: /);
   assert.match(await problemsOf('own.pem', 'own.pem'), /^--tls-key: own\.pem: /);
-  assert.match(await problemsOf('own.pem', 'other.key'), /^--tls-key: other\.key: it is not the key of .* own\.pem$/);
+  assert.match(await problemsOf('own.pem', 'other.key'), /^--tls-key: other\.key: the key does not match .* own\.pem$/);
   assert.match(await problemsOf('cut.pem', 'own.key'), /^--tls-cert: cut\.pem: /);
   assert.match(await problemsOf('old.pem', 'own.key'), /^--tls-cert: old\.pem: the certificate has expired: .*2022/);
   assert.match(await problemsOf('early.pem', 'own.key'), /^--tls-cert: early\.pem: .* not valid before .*2099/);

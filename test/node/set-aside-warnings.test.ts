@@ -41,7 +41,7 @@ function watching(groups: readonly GroupId[] | undefined) {
 test('a stream is not taken for deleted while the catalogue may lag behind', async () => {
   const { world, nextWarning } = watching([LOGS.group]);
   world.hasLeader = false;
-  assert.match(await nextWarning(), /^keep damaged-1.*can't tell yet/);
+  assert.match(await nextWarning(), /^keep damaged-1.*not known yet/);
   world.hasLeader = true;
   assert.match(await nextWarning(), /^keep damaged-1.*logs \(group 2\)/);
 });
@@ -54,7 +54,7 @@ test('a stream that has shown its majority is not woken again, and the log says 
   const { world, nextWarning } = watching([LOGS.group]);
   await nextWarning();
   world.hasMajority = true;
-  assert.match(await nextWarning(), /^damaged-1 takes disk space/);
+  assert.match(await nextWarning(), /^damaged-1 uses disk space/);
   const before = { ...world };
   await nextWarning();
   assert.deepEqual(world, before);

@@ -131,10 +131,10 @@ test('verify finds a file of another backup in the place of one', async (t) => {
 test('hold refuses a folder of other files, and a second backup', async (t) => {
   const path = await scratchDirectory(t);
   await writeFile(join(path, 'photo.jpg'), 'x');
-  await assert.rejects(holdBackupFolder(path), /holds no backup, but "photo.jpg"/);
+  await assert.rejects(holdBackupFolder(path), /is not a backup and contains "photo.jpg"/);
   const inner = join(path, 'a', 'b');
   const release = await holdBackupFolder(inner);
-  await assert.rejects(holdBackupFolder(inner), /another backup to .* is under way/);
+  await assert.rejects(holdBackupFolder(inner), /another backup to .* is in progress/);
   await release();
   await (await holdBackupFolder(inner))();
 });

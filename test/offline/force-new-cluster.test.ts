@@ -150,7 +150,7 @@ async function stateOf(t: TestContext, dir: string): Promise<'old' | 'begun' | '
     await node.close();
     return clusterId === CLUSTER ? 'old' : 'done';
   } catch (error) {
-    assert.match(String(error), /was begun and has not ended: run the same flotilla cluster recover again/);
+    assert.match(String(error), /was interrupted: run the same flotilla cluster recover again/);
     return 'begun';
   }
 }
@@ -162,7 +162,7 @@ test('a damaged plan is refused by start and recovery, with the way out', async 
     dir = await killedAfter(t, original, changes);
   const plan = join(dir, 'node-1', 'recovery');
   await writeFile(plan, (await readFile(plan)).subarray(1));
-  const refused = { code: 'DATA_LOSS', message: /recovery is damaged.*flotilla restore/ };
+  const refused = { code: 'DATA_LOSS', message: /recovery is corrupt.*flotilla restore/ };
   await assert.rejects(openNode(t, dir, SEGMENT_BYTES), refused);
   await assert.rejects(recover(dir), refused);
 });
@@ -175,7 +175,7 @@ test('a node that needs no recovery and one that is no member are refused, and s
   }));
   await assert.rejects(recover(alone), {
     code: 'INVALID_ARGUMENT',
-    message: /nothing to recover from. Nothing was/,
+    message: /does not need recovery.*normally. Nothing was/,
   });
   await isAsBefore(t, alone);
   const stranger = await stoppedNode(t, (three) => ({
@@ -185,7 +185,7 @@ test('a node that needs no recovery and one that is no member are refused, and s
   }));
   await assert.rejects(recover(stranger), {
     code: 'INVALID_ARGUMENT',
-    message: /no member of its cluster/,
+    message: /not a cluster member/,
   });
   await isAsBefore(t, stranger);
 });
@@ -197,6 +197,6 @@ test('a node that runs and one that is not there are refused', async (t) => {
   await node.close();
   await assert.rejects(inspectSurvivor({ ...optionsFor(dir), actor: 2 }), {
     code: 'INVALID_ARGUMENT',
-    message: /no node that/,
+    message: /does not contain a cluster member's data/,
   });
 });

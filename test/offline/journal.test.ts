@@ -50,6 +50,6 @@ test('verify and dump tell of a journal that has lost its end', async (t) => {
   );
   await assert.rejects(
     withStoppedStream(node, async () => undefined),
-    (error: Error) => error.message.startsWith(`${journal} is missing or damaged`),
+    (error: Error) => error.message.startsWith(`${journal} is missing or corrupt`),
   );
 });

@@ -164,7 +164,7 @@ test('restoring through what is not in the backup is refused, and makes nothing'
     [{ kind: 'event', counter: 78 }, /the backup has no event 78: it has 1 to 77/],
     [{ kind: 'event', counter: 0 }, /has no event 0/],
     [{ kind: 'event', counter: 63, id: parseEventId('63.1', '') }, /event 63 of the backup is 0{18}6300002/],
-    [{ kind: 'time', utcMs: 999 }, /no event that is so old/],
+    [{ kind: 'time', utcMs: 999 }, /no event at or before that time/],
   ] as const) {
     const dataDir = await scratchDirectory(t);
     await assert.rejects(restore(backup, dataDir, { point }), { code: 'INVALID_ARGUMENT', message });
@@ -176,12 +176,12 @@ test('a restore is refused where the node is there already, and where the backup
   const { backup } = await backedUp(t);
   const dataDir = await scratchDirectory(t);
   await mkdir(join(dataDir, 'node-1'));
-  await assert.rejects(restore(backup, dataDir), { code: 'INVALID_ARGUMENT', message: /is there already/ });
+  await assert.rejects(restore(backup, dataDir), { code: 'INVALID_ARGUMENT', message: /already exists/ });
   assert.deepEqual(await readdir(join(dataDir, 'node-1')), []);
   const { files } = (await BackupFolder.open(backup)).requireManifest();
   await truncate(join(backup, files.at(-1)?.name ?? ''), 100);
   const other = await scratchDirectory(t);
   await assert.rejects(restore(backup, other), { code: 'DATA_LOSS' });
   assert.deepEqual(await readdir(other), []);
-  await assert.rejects(restore(other, other), /holds no backup/);
+  await assert.rejects(restore(other, other), /is not a backup/);
 });

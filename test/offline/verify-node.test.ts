@@ -116,7 +116,7 @@ test('inspect names a checkpoint that is damaged, and one that the log can not b
     [];
   const [before, damaged, missing] = await checkpoints();
   assert.deepEqual([before, damaged?.sound, missing], [undefined, false, undefined]);
-  assert.match(damaged?.why ?? '', /damaged: its checksum/);
+  assert.match(damaged?.why ?? '', /corrupt: checksum mismatch/);
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const cutThrough = node.storage.group(GROUP).cutPoint(logIndex(25));
   await node.storage.persist([{ group: GROUP, records: [], cutThrough }]);
@@ -258,7 +258,7 @@ test('a group that was put back as it once was is named, though everything in it
     damages.map(({ file, remedy }) => [file, remedy]),
     [[join(groupPath(dir), 'hard-state'), 'replace']],
   );
-  assert.match(damages[0]?.what ?? '', /^an older copy: it was written before start \d+ of this node/);
+  assert.match(damages[0]?.what ?? '', /^an outdated copy: it predates boot \d+ of this node/);
   const reading = withStoppedStream({ dataDir: dir, actor: ACTOR }, async () => undefined);
-  await assert.rejects(reading, { code: 'DATA_LOSS', message: /hard-state is an older copy/ });
+  await assert.rejects(reading, { code: 'DATA_LOSS', message: /hard-state is an outdated copy/ });
 });

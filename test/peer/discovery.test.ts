@@ -104,7 +104,7 @@ test('another cluster is not listened to, and that is said once', async () => {
   const state = searching({ 'a:1': answer(TWO, [THREE], 'f'.repeat(32)) }, [TWO], logger);
   for (let round = 0; round < 2; round++) await state.round();
   assert.deepEqual(state.found, []);
-  assert.deepEqual(lines, ['the node at an address of --peer-addr belongs to another cluster: it is ignored']);
+  assert.deepEqual(lines, ['ignoring a --peer-addr node that belongs to another cluster']);
 });
 
 test('no node is asked any more once it is stopped', async () => {

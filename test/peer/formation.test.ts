@@ -211,7 +211,7 @@ test('a node that asks to join goes on waiting where the answers prove nothing',
   await until(
     () =>
       stranger.formation.waitingFor.some((reason) =>
-        /does not prove that it is actor 1.*nobody joins in this test/.test(reason),
+        /failed to prove that it is actor 1.*nobody joins in this test/.test(reason),
       ),
     'it says why it waits',
   );

@@ -56,7 +56,7 @@ test('a node waits until it has named the set itself for a whole round', () => {
 test('a node waits for a silent address, and names it', () => {
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE] })), {
     kind: 'wait',
-    reasons: ['no answer from node3:1', 'if that is not to be waited for: flotilla cluster form --without node3:1'],
+    reasons: ['no answer from node3:1', 'to stop waiting, run: flotilla cluster form --without node3:1'],
   });
 });
 
@@ -81,7 +81,7 @@ test('a founder that answers after all is a founder as ever', () => {
 test('a set never forms against as many silent nodes, for these might do the same', () => {
   const silent = ['node3:1', 'node4:1'].map((address) => ({ address, reason: `no answer from ${address}` }));
   const step = nextStep(round({ silent, without: ['node3:1', 'node4:1'] }));
-  assert.ok(step.kind === 'wait' && /no majority against the 2/.test(step.reasons.join()));
+  assert.ok(step.kind === 'wait' && /do not outnumber the 2/.test(step.reasons.join()));
 });
 
 test('a node does not give up its own promise for an address that is not waited for', () => {
@@ -100,7 +100,7 @@ test('a node makes the promise of another that includes it, even while an addres
 
 test('a node waits where the promise of another does not include it', () => {
   const step = nextStep(round({ nodes: [node(TWO, [TWO, THREE], [TWO, THREE])] }));
-  assert.ok(step.kind === 'wait' && /founds a cluster without this node/.test(step.reasons.join()));
+  assert.ok(step.kind === 'wait' && /is forming a cluster without this node/.test(step.reasons.join()));
 });
 
 test('a promise that counts on a lost directory is refused, with what to do', () => {
@@ -176,7 +176,7 @@ test('a successor in another cluster is refused', () => {
     () => nextStep(round({ predecessor: FORMER, nodes: [inCluster(member(1, FORMER.instance), 'd'.repeat(32))] })),
     {
       code: 'FOREIGN_NODE',
-      message: /name peers of that one/,
+      message: /specify peers of that cluster/,
     },
   );
 });

@@ -152,17 +152,17 @@ const strangers: readonly [
       const replaced = { ...two, instance: newInstance() };
       return { members: [one, replaced], self: replaced };
     },
-    /actor 2 comes with the data directory/,
+    /actor 2 has the data directory/,
   ],
   [
     'a caller of another actor',
     ({ one, two, three }) => ({ members: [{ ...three, address: one.address }, two], self: two }),
-    /actor 2 looks for actor 3 here, and this is actor 1/,
+    /actor 2 expected actor 3 at this address, but this is actor 1/,
   ],
   [
     'a caller of another data directory',
     ({ one, two }) => ({ members: [{ ...one, instance: 'f'.repeat(32) }, two], self: two }),
-    /actor 2 looks for actor 1 here, and this is actor 1 on another data directory/,
+    /actor 2 expected actor 1 at this address, but this is actor 1 on another data directory/,
   ],
 ];
 
@@ -212,7 +212,7 @@ test('an address that leads back to the caller is refused', async (context) => {
   const { logger, errors } = errorLogger();
   const a = await startNode(context, { members: [one, { ...two, address: one.address }], self: one, logger });
   await until(
-    () => errors.some(({ message }) => /actor 1 looks for actor 2 here, and this is actor 1/.test(message)),
+    () => errors.some(({ message }) => /actor 1 expected actor 2 at this address, but this is actor 1/.test(message)),
     'it is refused',
   );
   assert.ok(!a.linkStates.some(({ state }) => state === 'open'));

@@ -77,7 +77,7 @@ test('a newcomer without a voucher is refused', async (context) => {
   const { lines, logger } = refusalLogger();
   await startNode(context, { members: [one, two], self: one, logger });
   const self = { members: [one, three], self: three };
-  await isRefused(context, self, { words: /nobody that this node knows vouches for it/, lines });
+  await isRefused(context, self, { words: /no known member vouches for it/, lines });
   const forged: readonly [string, Voucher][] = [
     ['by itself', voucherFor(three, 7, three)],
     ['by a stranger', voucherFor(three, 7, four)],
@@ -154,7 +154,7 @@ test('a newcomer in the seat of a member takes its place, and the one before is 
   await isRefused(
     context,
     { members: [one, two, three], self: three, bootCounter: 2 },
-    { words: /only the one that was taken in last/, lines },
+    { words: /only the most recently added one/, lines },
   );
 });
 
@@ -167,7 +167,7 @@ test("a newcomer is refused where this node's log tells of later ones", async (c
   await isRefused(
     context,
     { members: [one, three], self: three, vouchers: [voucherFor(three, 7, two)] },
-    { words: /nobody that this node knows vouches/, lines },
+    { words: /no known member vouches/, lines },
   );
 });
 

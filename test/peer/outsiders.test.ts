@@ -239,7 +239,7 @@ test("joining in the seat of a member needs that member's key", async (context) 
   };
   await assert.rejects(join({ instance: two.instance, key: keyOf(joiner) }), {
     code: 'FOREIGN_NODE',
-    message: /does not prove that it is the successor/,
+    message: /failed to prove that it is the successor/,
   });
   assert.deepEqual(asked, []);
   await join({ instance: two.instance, key: keyOf(two) });

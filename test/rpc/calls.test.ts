@@ -151,7 +151,7 @@ test('cancelling by a signal reaches the handler', async (context) => {
   await once(started.signal, 'abort');
   controller.abort();
   await assert.rejects(answer, { code: 'CANCELLED' });
-  assert.match(await gone.promise, /the caller went away/);
+  assert.match(await gone.promise, /the caller disconnected/);
 });
 
 test('a call with an aborted signal fails at once', async (context) => {

@@ -22,5 +22,5 @@ test('a channel that dials for long while its peer is away keeps only the newest
   // The last one or two may still be on the stack.
   assert.ok(kept <= LIMITS.openSocketsPerChannel + 2, `${kept} of ${sockets.length} are kept`);
   dialling.destroySockets();
-  assert.throws(() => connect(address), /nothing is dialled any more/);
+  assert.throws(() => connect(address), /the connection is closed/);
 });

@@ -163,7 +163,7 @@ test('an unknown method and an unknown service are UNIMPLEMENTED', async (contex
   context.after(() => client.close());
   await assert.rejects(client.unary('getStream', { stream: '' }), {
     code: 'FOREIGN_NODE',
-    message: /does not know this call/,
+    message: /does not support this call/,
   });
 });
 
@@ -231,7 +231,7 @@ test('a taken port says what to do', async (context) => {
   const second = new RpcServer({ onInternalError: () => undefined });
   await assert.rejects(second.listen('127.0.0.1', Number(address.split(':')[1])), {
     code: 'INVALID_ARGUMENT',
-    message: /another process listens there/,
+    message: /another process is using the port/,
   });
   await second.close(0);
 });

@@ -55,22 +55,22 @@ test('a violation names the place and what must be there', () => {
 
 test('what is no schema, or has no bound, is refused with the place', () => {
   const refusals: readonly (readonly [unknown, RegExp])[] = [
-    [7, /^at "": a schema is an object/],
+    [7, /^at "": a schema must be an object/],
     [{ properties: { a: { minLength: -1 } } }, /^at "\/properties\/a\/minLength": must be >= 0/],
-    [{ nullable: true }, /^at "\/nullable": it is no keyword of the standard/],
+    [{ nullable: true }, /^at "\/nullable": not a standard keyword/],
     [{ type: 'text' }, /^at "\/type": .*must be equal to one of the allowed values/],
-    [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /^at "\/\$schema": .*another dialect/],
+    [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /^at "\/\$schema": .*unsupported dialect/],
     [{ items: [{ type: 'string' }] }, /^at "\/items": must be object,boolean/],
-    [{ $async: true }, /no keyword of the standard/],
-    [{ $ref: 'https://example.com/order.json' }, /^at "\/\$ref": .*copy what it means into "\$defs"/],
-    [{ $ref: '#/$defs/a%2Fb', $defs: { 'a/b': true } }, /copy what it means into "\$defs"/],
-    [{ $ref: '#/$defs/missing' }, /leads to nothing/],
-    [{ $dynamicRef: '#a' }, /dynamic references are not taken/],
-    [{ $defs: { a: { $id: 'urn:a' } } }, /^at "\/\$defs\/a\/\$id": only the whole schema/],
-    [{ properties: { next: { $ref: '#' } } }, /^at "\/properties\/next\/\$ref": it refers to itself/],
-    [doubled(20), /^at "": it has more than 1000 values, what it refers to counted each time/],
-    [{ pattern: '(?=a)b' }, /the pattern "\(\?=a\)b" is none that RE2 takes/],
-    [{ patternProperties: { '(a)\\1': true } }, /none that RE2 takes/],
+    [{ $async: true }, /not a standard keyword/],
+    [{ $ref: 'https://example.com/order.json' }, /^at "\/\$ref": .*copy the referenced schema into "\$defs"/],
+    [{ $ref: '#/$defs/a%2Fb', $defs: { 'a/b': true } }, /copy the referenced schema into "\$defs"/],
+    [{ $ref: '#/$defs/missing' }, /cannot be resolved/],
+    [{ $dynamicRef: '#a' }, /dynamic references are not supported/],
+    [{ $defs: { a: { $id: 'urn:a' } } }, /^at "\/\$defs\/a\/\$id": .* only at the schema root/],
+    [{ properties: { next: { $ref: '#' } } }, /^at "\/properties\/next\/\$ref": recursive references/],
+    [doubled(20), /^at "": it has more than 1000 values with references expanded/],
+    [{ pattern: '(?=a)b' }, /the pattern "\(\?=a\)b" is not valid RE2 syntax/],
+    [{ patternProperties: { '(a)\\1': true } }, /not valid RE2 syntax/],
     [{ pattern: '((a{9}){99}){9}' }, /more than 3000 steps/],
     [{ pattern: 'a'.repeat(LIMITS.patternSteps + 1) }, /more than 3000 steps/],
   ];
@@ -81,7 +81,7 @@ test('what is no schema, or has no bound, is refused with the place', () => {
       JSON.stringify(schema).slice(0, 80),
     );
   }
-  assert.throws(() => new JsonSchema('{'), { message: /it is no JSON/ });
+  assert.throws(() => new JsonSchema('{'), { message: /it is not valid JSON/ });
   assert.throws(() => new JsonSchema(' '.repeat(LIMITS.eventSchemaBytes + 1)), { message: /longer than/ });
 });
 

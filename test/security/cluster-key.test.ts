@@ -28,7 +28,7 @@ test('what is no key is refused, and not repeated', () => {
   for (const text of ['', 'secret', TEXT.slice(0, -1), `${TEXT}A`, `${TEXT} x`])
     assert.throws(() => ClusterKey.parse(text), {
       code: 'INVALID_ARGUMENT',
-      message: 'it holds no cluster key; make one with: flotilla keygen',
+      message: 'not a valid cluster key; create one with: flotilla keygen',
     });
 });
 

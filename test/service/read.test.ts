@@ -297,7 +297,7 @@ test('that there is no such event is said only where a majority confirms it', as
   for (const bound of ['startAfter', 'startAt', 'endAt'] as const) {
     const alone = assert.rejects(
       readWith(stream, { [bound]: '1.1' }),
-      code('NO_LEADER', /: this node does not know of event .*1 yet, and waits/),
+      code('NO_LEADER', /: this node does not have event .*1 yet and is waiting/),
     );
     await cluster.advance(LIMITS.readIndexTimeoutMs + 500);
     await alone;

@@ -11,5 +11,5 @@ test('a node that hears no leader does not call another incarnation wrong: its o
   assert.throws(ask, { code: 'POSITION_MISMATCH' });
   for (const actor of [1, 2]) cluster.crash(actor, 'refused');
   await cluster.advance(3000);
-  assert.throws(ask, { code: 'NO_LEADER', message: /^incarnation: .*created anew/ });
+  assert.throws(ask, { code: 'NO_LEADER', message: /^incarnation: .*recreated/ });
 });

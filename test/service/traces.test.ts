@@ -105,7 +105,7 @@ test('what retention took is in no trace: the way up ends there, and what it cau
   assert.deepEqual((await traceOf(cluster, { id: '3.1' })).events, ['3:0', '6:1', '7:1', '9:2']);
   await assert.rejects(traceOf(cluster, {}), {
     code: 'POSITION_REMOVED',
-    message: /^id: .*its first event is 0+300001$/,
+    message: /^id: .*the first retained event is 0+300001$/,
   });
 });
 

@@ -150,7 +150,7 @@ test('createGroup replaces a group that an interrupted formation has left', asyn
       machine: 'stream',
       membership: membershipOf(1),
     }),
-    /exists already/,
+    /already exists/,
   );
 });
 

@@ -36,7 +36,7 @@ test('of appends at all nodes that exclude each other exactly one goes in', asyn
   assert.deepEqual(told, ['1', ...Array.from({ length: 5 }, () => 'CONDITION_FAILED')]);
   assert.equal((await cluster.eventsOf(2)).length, 1);
   const late = assert.rejects(cluster.stream(3).submit(body('/user/ann'), none('/user/*')), {
-    message: /^event 0{19}10000\d in \/user\/ann breaks a condition/,
+    message: /^event 0{19}10000\d in \/user\/ann violates a condition/,
   });
   await cluster.settle();
   await late;

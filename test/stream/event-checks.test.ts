@@ -115,7 +115,7 @@ test('a schema that is none is refused, and nothing changes', async () => {
     cluster.stream(1).changeSettings({ maxEvents: 5 }, { schemas: [{ glob, schema }] });
   const refusals = [
     assert.rejects(change('/a', '{"type":"text"}'), { message: /^schemas\[0\]\.schema: at "\/type": must match/ }),
-    assert.rejects(change('/a', '{'), { code: 'INVALID_ARGUMENT', message: /no JSON/ }),
+    assert.rejects(change('/a', '{'), { code: 'INVALID_ARGUMENT', message: /not valid JSON/ }),
     assert.rejects(change('/a**', 'true'), { message: /^schemas\[0\]\.glob: / }),
   ];
   await cluster.commitIsKnown();

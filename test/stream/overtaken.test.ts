@@ -163,7 +163,7 @@ test('a read and a get that retention overtakes name the first event that is lef
     const goOn = at === 0 ? stall('before', 'read', 1) : stall('before', 'query');
     const refused = assert.rejects(ask(stream), {
       code: 'POSITION_REMOVED',
-      message: new RegExp(`its first event is ${formatEventId(idOf(3))}$`),
+      message: new RegExp(`the first retained event is ${formatEventId(idOf(3))}$`),
     });
     await cluster.settle();
     await keepFrom(3);

@@ -84,7 +84,7 @@ describe('events of a stored batch', () => {
     const packed = packBody([event('/a')]);
     assert.throws(() => eventsOf(storedBatch(packed, { count: 2 })), {
       code: 'DATA_LOSS',
-      message: /counter 1 .*2 events, its body of 1/,
+      message: /counter 1 .*2 events, but its body has 1/,
     });
     assert.throws(() => eventsOf(storedBatch({ ...packed, body: packed.body.subarray(1) })), { code: 'DATA_LOSS' });
     assert.throws(() => eventsOf(storedBatch(packed, { timestampMs: 8.64e15 + 1 })), { code: 'DATA_LOSS' });

@@ -85,9 +85,9 @@ describe('CloudEvents', () => {
     [{ Tenant: 'x' }, /events\[0\]\."Tenant": /],
     [{ tenant: {} }, /events\[0\]\."tenant": /],
     [{ parentid: 'x' }, /events\[0\]\.parentid: /],
-    [{ data: 1, data_base64: '' }, /data and data_base64/],
+    [{ data: 1, data_base64: '' }, /either data or data_base64/],
     [{ data_base64: '*' }, /data_base64: .*Base64/],
-    [{ datacontenttype: 'text/plain', data: 1 }, /events\[0\]\.data: it must be a string/],
+    [{ datacontenttype: 'text/plain', data: 1 }, /events\[0\]\.data: must be a string/],
   ] as const)
     test(`${JSON.stringify(attributes)} is refused with its place`, () => {
       assert.throws(() => take(attributes), message);

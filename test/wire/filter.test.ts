@@ -96,13 +96,13 @@ test('a wrong term is refused, and named', () => {
   const refused: readonly (readonly [terms: FilterTerms, message: RegExp])[] = [
     [{ where: ['type = a', 'total'] }, /^where\[1\]: "total" is not FIELD OP VALUE/],
     [{ where: ['total = 1'] }, /^where\[0\]: the field "total" is unknown/],
-    [{ where: ['timestamp > 2026'] }, /^where\[0\]: "2026" is no time/],
+    [{ where: ['timestamp > 2026'] }, /^where\[0\]: "2026" is not a valid time/],
     [{ where: ['parentId = 7'] }, /^where\[0\]: "7" is not an event id/],
     [{ globs: ['/a', '/b**'] }, /^globs\[1\]: the glob/],
     [{ globs: ['/b**'] }, /^glob: the glob/],
     [{ exclude: ['['] }, /^exclude\[0\]: the glob/],
-    [{ types: new Array(33).fill('a') }, /^filter: it has 33 terms/],
-    [{ types: ['a'.repeat(8193)] }, /^filter: it takes 8193 bytes/],
+    [{ types: new Array(33).fill('a') }, /^filter: 33 terms exceed/],
+    [{ types: ['a'.repeat(8193)] }, /^filter: 8193 bytes exceed/],
   ];
   for (const [terms, message] of refused)
     assert.throws(() => compileFilter(terms), { code: 'INVALID_ARGUMENT', message });

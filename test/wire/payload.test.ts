@@ -27,8 +27,8 @@ test('a value that its type would lose is refused, and so is data that is not wh
       () => encodePayload(value, 'application/json'),
       /^TypeError: it can't be written as application\/json/,
     );
-  assert.throws(() => encodePayload(5, 'text/plain'), /it is no string/);
-  assert.throws(() => encodePayload('5', 'image/png'), /it is no Uint8Array/);
+  assert.throws(() => encodePayload(5, 'text/plain'), /it is not a string/);
+  assert.throws(() => encodePayload('5', 'image/png'), /it is not a Uint8Array/);
   for (const contentType of ['application/json', 'application/msgpack', 'text/plain'])
     assert.throws(() => decodePayload(Uint8Array.of(0xc1, 0xff, 1), contentType), /^TypeError: it can't be read as/);
 });

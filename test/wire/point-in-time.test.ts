@@ -64,12 +64,12 @@ test('what is no time is refused, in the words that were typed', () => {
 
 test('a number that is no plausible time in milliseconds is refused, with what to write instead', () => {
   const advice: Readonly<Record<string, RegExp>> = {
-    '2020': /^"2020" looks like a year; write 2020-01-01$/,
-    '1795856605': /^"1795856605" looks like seconds; write milliseconds: 1795856605000$/,
-    '1795856605000000': /looks like microseconds; write milliseconds: 1795856605000$/,
-    '1795856605000000000': /looks like nanoseconds; write milliseconds: 1795856605000$/,
-    '20260301': /is no time of an event in milliseconds since 1970$/,
-    '1': /is no time of an event in milliseconds since 1970$/,
+    '2020': /^"2020" looks like a year; use 2020-01-01$/,
+    '1795856605': /^"1795856605" looks like seconds; use milliseconds: 1795856605000$/,
+    '1795856605000000': /looks like microseconds; use milliseconds: 1795856605000$/,
+    '1795856605000000000': /looks like nanoseconds; use milliseconds: 1795856605000$/,
+    '20260301': /is not a valid event time in Unix milliseconds$/,
+    '1': /is not a valid event time in Unix milliseconds$/,
   };
   for (const [text, message] of Object.entries(advice))
     assert.throws(() => parsePointInTime(text, NOW_MS), { message });

@@ -183,13 +183,13 @@ test('events and pairs of metadata are counted, wherever they stand, before anyt
   assert.equal(scanAll(many([0x12, 0x00], LIMITS.eventsPerBatch)), LIMITS.eventsPerBatch);
   const tooMany = {
     code: 'INVALID_ARGUMENT',
-    message: /^events: there are more than the 65536 that one batch may have$/,
+    message: /^events: exceeds the limit of 65536 events per batch$/,
   };
   assert.throws(() => scanAll(many([0x12, 0x00], LIMITS.eventsPerBatch + 1)), tooMany);
   // Four empty pairs an event are as many as there may be; five are not.
   const event = (pairs: number): number[] => [0x12, 2 * pairs, ...new Array<number[]>(pairs).fill([0x32, 0x00]).flat()];
   assert.notEqual(scanAll(many(event(4), LIMITS.metadataPairsPerBatch / 4)), undefined);
-  const pairs = { code: 'INVALID_ARGUMENT', message: /^events: they have more than the 262144 pairs of metadata / };
+  const pairs = { code: 'INVALID_ARGUMENT', message: /^events: exceeds the limit of 262144 metadata pairs / };
   assert.throws(() => scanAll(many(event(5), LIMITS.metadataPairsPerBatch / 4)), pairs);
 });
 

@@ -58,7 +58,7 @@ async function requireAnswer(
   } catch (error) {
     const cause = toFlotillaError(error);
     if (cause.uncertain)
-      throw new FlotillaError('UNREACHABLE', `${address} does not answer: ${cause.message}`, { cause });
+      throw new FlotillaError('UNREACHABLE', `${address} is not responding: ${cause.message}`, { cause });
     // That is an answer, too, and what is asked for may need no credential.
     if (cause.code !== 'UNAUTHENTICATED') throw cause;
   }

@@ -173,7 +173,7 @@ export class Attempts {
 
   private final(failure: FlotillaError): FlotillaError {
     if (this.doubt === undefined || failure.uncertain) return failure;
-    const message = `an earlier attempt may have taken effect (${this.doubt.message}); the last: ${failure.message}`;
+    const message = `an earlier attempt may have taken effect (${this.doubt.message}); last error: ${failure.message}`;
     return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
   }
 
@@ -197,7 +197,7 @@ function isSilence({ code }: FlotillaError): boolean {
 /** What a client says that found no node at all. */
 export function unreachableError(hosts: Hosts, cause: unknown): FlotillaError {
   const reason = messageOf(cause).replace(/^.*can't be reached: /s, '');
-  const hint = reason.startsWith('what answers') ? '' : 'is one running there? ';
+  const hint = reason.startsWith('the server') ? '' : 'is one running there? ';
   return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint}${reason}`, {
     cause,
   });

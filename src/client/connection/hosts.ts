@@ -18,9 +18,9 @@ export class Hosts {
     checkTexts(list, 'hosts');
     this.addresses = [...new Set(list.map((host) => parseHost(host)))];
     this.givenCount = this.addresses.length;
-    if (this.addresses.length === 0) throw invalidArgument('hosts: no host is given; name one as HOST[:PORT]');
+    if (this.addresses.length === 0) throw invalidArgument('hosts: at least one HOST[:PORT] is required');
     if (this.addresses.length > LIMITS.clientHosts) {
-      throw invalidArgument(`hosts: ${this.addresses.length} hosts are more than ${LIMITS.clientHosts}`);
+      throw invalidArgument(`hosts: ${this.addresses.length} hosts exceed the limit of ${LIMITS.clientHosts}`);
     }
   }
 
@@ -69,7 +69,7 @@ export class Hosts {
 /** `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` as HOST:PORT. Throws INVALID_ARGUMENT, which names what is wrong. */
 export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): string {
   const refused = (why: string): FlotillaError =>
-    invalidArgument(`host ${JSON.stringify(text)}: ${why}; write HOST or HOST:PORT`);
+    invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);
   checkText(text, 'host');
   const trimmed = text.trim();
   if (trimmed === '') throw refused('it is empty');
@@ -82,7 +82,6 @@ export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): str
   if (host === '' || host === '[]') throw refused('the host is missing');
   if (!/^[0-9]{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65535)
     throw refused('the port is not a number from 1 to 65535');
-  if (!/^(\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+)$/.test(host))
-    throw refused('the host has characters that no host name has');
+  if (!/^(\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+)$/.test(host)) throw refused('the host name contains invalid characters');
   return `${host}:${Number(port)}`;
 }

@@ -40,7 +40,7 @@ export async function unlessStopped<Answer>(
   }
 }
 
-const STOPPED = 'the call was stopped by its signal';
+const STOPPED = 'the call was aborted by its signal';
 
 type Signals = readonly (AbortSignal | undefined)[];
 

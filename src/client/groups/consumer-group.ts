@@ -107,7 +107,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * settings, when the client is closed, and with what `onFailure` throws.
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
-    if (typeof handler !== 'function') throw invalidArgument('handler: it must be a function');
+    if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     checkOptions(options, { signal: 'signal', onFailure: 'function' });
     const { concurrency = CONCURRENCY, signal: ending, onFailure = warnOnce(this.name) } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
@@ -196,7 +196,10 @@ function warnOnce(group: string): (error: unknown) => void {
     if (hasWarned) return;
     hasWarned = true;
     const detail = error instanceof Error ? error.stack : String(error);
-    const message = `a member of the group ${group} could not deal with an event, which comes again`;
-    process.emitWarning(message, { type: 'FlotillaWarning', detail: `${detail}\nonFailure hears of every failure.` });
+    const message = `a consumer in group ${group} failed to handle an event, which will be redelivered`;
+    process.emitWarning(message, {
+      type: 'FlotillaWarning',
+      detail: `${detail}\nSet onFailure to be notified of every failure.`,
+    });
   };
 }

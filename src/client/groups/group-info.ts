@@ -46,5 +46,5 @@ export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
 }
 
 function incomplete(): FlotillaError {
-  return new FlotillaError('INTERNAL', 'the node answered without a group, or its settings');
+  return new FlotillaError('INTERNAL', 'the node responded without a group or its settings');
 }

@@ -47,7 +47,7 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
   const { order, ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
   const { maxInFlight = 0, maxInFlightPerMember = 0 } = options;
   if (order !== undefined && !ORDERS.includes(order))
-    throw invalidArgument(`order: ${String(order)} is not known; write ${ORDERS.join(', ')}`);
+    throw invalidArgument(`order: ${String(order)} is not known; use ${ORDERS.join(', ')}`);
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? filterOf(options) : undefined,
     order: order === undefined ? 0 : ORDERS.indexOf(order) + 1,
@@ -63,6 +63,6 @@ export function startOf(start: GroupStart | undefined, incarnation: string): pro
   if ('after' in start)
     return { start: { $case: 'afterId', value: formatEventId(parseEventId(start.after, 'start.after')) }, incarnation };
   const sinceMs = timeOf(start.since, 'start.since');
-  if (sinceMs === undefined) throw invalidArgument('start: write beginning, end, { after: ID } or { since: TIME }');
+  if (sinceMs === undefined) throw invalidArgument('start: use beginning, end, { after: ID } or { since: TIME }');
   return { start: { $case: 'sinceMs', value: sinceMs }, incarnation };
 }

@@ -56,7 +56,7 @@ export class Membership implements Answers {
         } else if (response?.$case === 'settled') this.settled(response.value);
         else for (const delivered of deliveredBy(response)) onDelivery(delivered);
       });
-      throw new FlotillaError('UNREACHABLE', `${this.client.address} ended the membership`);
+      throw new FlotillaError('UNREACHABLE', `${this.client.address} ended the consumer session`);
     } catch (error) {
       const reason = toFlotillaError(error);
       this.close(reason);
@@ -71,7 +71,7 @@ export class Membership implements Answers {
   }
 
   leave(): void {
-    this.close(new FlotillaError('CANCELLED', 'the member was stopped'));
+    this.close(new FlotillaError('CANCELLED', 'the consumer was stopped'));
   }
 
   /** What has no answer comes again, or is done: who knows. */
@@ -79,9 +79,13 @@ export class Membership implements Answers {
     this.isClosed = true;
     for (const { reject } of this.waiting.values())
       reject(
-        new FlotillaError('OUTCOME_UNKNOWN', `the answer may have been taken, or the event comes again`, {
-          cause: reason,
-        }),
+        new FlotillaError(
+          'OUTCOME_UNKNOWN',
+          'the acknowledgement may not have been recorded, so the event may be redelivered',
+          {
+            cause: reason,
+          },
+        ),
       );
     this.waiting.clear();
     this.call.cancel();
@@ -131,7 +135,7 @@ export class Membership implements Answers {
       producer: undefined,
       conditions: conditionsToProto(options === undefined ? [] : conditionsOf(options)),
     });
-    if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node answered without a receipt');
+    if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a receipt');
     this.context.incarnation.acknowledged(receipt);
     return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
   }
@@ -154,7 +158,12 @@ export class Membership implements Answers {
     const requestId = String(++this.lastRequest);
     return new Promise((resolve, reject) => {
       if (this.isClosed) {
-        reject(new FlotillaError('DELIVERY_EXPIRED', 'the connection to the group was lost: the event comes again'));
+        reject(
+          new FlotillaError(
+            'DELIVERY_EXPIRED',
+            'the connection to the consumer group was lost; the event will be redelivered',
+          ),
+        );
         return;
       }
       this.waiting.set(requestId, { resolve, reject });

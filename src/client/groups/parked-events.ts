@@ -45,7 +45,7 @@ export async function* parkedEvents(
 ): AsyncGenerator<ParkedEvent, void, undefined> {
   for await (const events of readInTurn(context, () => new ParkedRead(context.stream, group, options)))
     for (const { event, attempts, reason, copyId, parkedMs } of events) {
-      if (event === undefined) throw new FlotillaError('INTERNAL', 'the node answered without an event');
+      if (event === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
       const parkedAt = new Date(parkedMs);
       yield { event: plainEvent(eventFromProto(event)), attempts, reason, parkedAt, copyId };
     }

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import type { Batch } from './batch.js';
 
-export const STOPPED = 'the call was stopped by its signal';
+export const STOPPED = 'the call was aborted by its signal';
 
 export function stoppedUnsent(): FlotillaError {
   return new FlotillaError('CANCELLED', `not appended: ${STOPPED}`);
@@ -9,7 +9,7 @@ export function stoppedUnsent(): FlotillaError {
 
 export function unknownOutcome({ number }: Batch, isNamed: boolean, why: string, cause: unknown): FlotillaError {
   const what = isNamed
-    ? `no node has said for certain whether batch ${number?.sequence} is there; append the same events again`
+    ? `the outcome of batch ${number?.sequence} is unknown; append the same events again`
     : 'the events may have been appended, or may still be';
   return new FlotillaError('OUTCOME_UNKNOWN', `${what}: ${why}`, { cause });
 }

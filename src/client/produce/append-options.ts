@@ -40,7 +40,7 @@ export function conditionsOf(options: AppendConditions): ConditionTerms[] {
     const globs = typeof expectNone === 'string' ? [expectNone] : expectNone;
     checkTexts(globs, 'expectNone');
     conditions.push({ globs, after: after === undefined ? undefined : parseEventId(after, 'after') });
-  } else if (after !== undefined) throw invalidArgument('after: it goes with expectNone');
+  } else if (after !== undefined) throw invalidArgument('after: requires expectNone');
   for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
   compileConditions(conditions);
   return conditions;
@@ -56,7 +56,7 @@ function conditionOf(last: ExpectedLast): ConditionTerms {
   checkText(namespace, 'expectLast.namespace');
   checkNamespace(namespace, 'expectLast.namespace');
   if (id !== null && typeof id !== 'string')
-    throw invalidArgument('expectLast.id: it must be the id of an event, or null where there is none yet');
+    throw invalidArgument('expectLast.id: must be an event id, or null if no event is expected');
   const after = id === null ? undefined : parseEventId(id, 'expectLast.id');
   return { globs: [literalGlob(namespace)], after };
 }

@@ -173,14 +173,14 @@ export class BatchSender implements ProduceLinkEvents {
     const leader = this.news.successor(link);
     if (leader === undefined) return false;
     link.close();
-    this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} leads now`, { leader }), true);
+    this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} is now the leader`, { leader }), true);
     return true;
   }
 
   /** A leader that has lost its place while it owed an answer for long is cut off: one that hands over is quick. */
   private leavesLateLeader(link: ProduceLink): boolean {
     if (!this.news.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
-    this.giveUp(link, 'has lost its leadership without an answer');
+    this.giveUp(link, 'lost leadership before responding');
     return true;
   }
 
@@ -211,7 +211,7 @@ export class BatchSender implements ProduceLinkEvents {
     }
     if (this.awaitsAnswers && this.pending.inFlightCount === 0) {
       this.awaitsAnswers = false;
-      this.numbering.closeGap((other) => this.unknown(other, 'the batch before it was refused', this.lastError));
+      this.numbering.closeGap((other) => this.unknown(other, 'the previous batch was rejected', this.lastError));
     }
     const link = this.keeper.open;
     if (link === undefined) {
@@ -278,7 +278,7 @@ export class BatchSender implements ProduceLinkEvents {
     }
     if (batch.maybeProposed && !NOT_THERE.has(error.code)) {
       // Other refusals of the second attempt say nothing of the first.
-      this.pending.reject(batch, this.unknown(batch, `sent again, it was refused: ${error.message}`, error));
+      this.pending.reject(batch, this.unknown(batch, `the retry was rejected: ${error.message}`, error));
       this.givenUp([batch]);
       return false;
     }
@@ -290,7 +290,7 @@ export class BatchSender implements ProduceLinkEvents {
       return false;
     }
     const numberIsWrong = isNamed ? error.code === 'SEQUENCE_GAP' : UNKNOWN_PRODUCER.has(error.code);
-    this.numbering.skip(batch, (other) => this.unknown(other, 'the batch before it was refused', error));
+    this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', error));
     if (numberIsWrong) {
       batch.maybeProposed = false;
       return true;
@@ -338,7 +338,7 @@ export class BatchSender implements ProduceLinkEvents {
     for (const batch of numbered.filter((each) => !each.isWaitedFor && !each.maybeProposed)) {
       this.pending.drop(batch);
       this.awaitsAnswers = this.numbering.isOrdered;
-      this.numbering.skip(batch, (other) => this.unknown(other, 'the batch before it was given up', this.lastError));
+      this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was abandoned', this.lastError));
     }
     const open = this.pending.numbered();
     const lastWaited = open.findLastIndex(({ isWaitedFor }) => isWaitedFor);
@@ -357,10 +357,10 @@ export class BatchSender implements ProduceLinkEvents {
     const open = this.pending.numbered();
     this.pending.rejectAll((batch) =>
       batch?.maybeProposed === true
-        ? this.unknown(batch, 'so is the batch before it', this.lastError)
+        ? this.unknown(batch, 'the outcome of the previous batch is unknown', this.lastError)
         : new FlotillaError(
             'NOT_READY',
-            'the outcome of the batch before this one is unknown; this one was not sent: settle that one first',
+            'this batch was not sent because the outcome of the previous batch is unknown; resolve that one first',
           ),
     );
     this.numbering.giveUp([...batches, ...open]);
@@ -379,7 +379,7 @@ export class BatchSender implements ProduceLinkEvents {
     const why = `within ${this.context.timeoutMs} ms${last === undefined ? '' : `; the last attempt: ${last.message}`}`;
     if (batch?.maybeProposed === true) return this.unknown(batch, `no answer ${why}`, last);
     const code = last?.retryable === true ? last.code : 'UNREACHABLE';
-    return new FlotillaError(code, `not appended: no node took the events ${why}`, {
+    return new FlotillaError(code, `not appended: no node accepted the events ${why}`, {
       cause: last,
       leader: last?.leader,
     });

@@ -53,7 +53,7 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
 
 /** {@link toNewEvent} for each; an error names the event as `events[3]`. */
 export function toNewEvents(inputs: readonly EventInput[], parentId?: EventId): NewEvent[] {
-  if (!Array.isArray(inputs)) throw invalidArgument('events: they must be an array');
+  if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
   const events: NewEvent[] = [];
   try {
     for (const input of inputs) events.push(toNewEvent(input, 'event', parentId));
@@ -61,7 +61,7 @@ export function toNewEvents(inputs: readonly EventInput[], parentId?: EventId): 
     // The name with its number is made only for the one event that needs it: this throws the same again.
     const position = events.length;
     toNewEvent(inputs[position], `events[${position}]`);
-    throw new FlotillaError('INTERNAL', `events[${position}]: refused once, and not again`);
+    throw new FlotillaError('INTERNAL', `events[${position}]: validation gave inconsistent results`);
   }
   return events;
 }
@@ -71,14 +71,14 @@ export function checkCallSize(events: readonly NewEvent[]): number {
   const count = events.length;
   let bytes = 0;
   for (const event of events) bytes += COLUMN_BYTES + sizeOf(event);
-  if (count === 0) throw invalidArgument('events: there is none; append at least one');
+  if (count === 0) throw invalidArgument('events: at least one event is required');
   if (count > LIMITS.eventsPerBatch) {
-    throw invalidArgument(`events: ${count} are more than the ${LIMITS.eventsPerBatch} that one atomic batch may have`);
+    throw invalidArgument(`events: ${count} events exceed the limit of ${LIMITS.eventsPerBatch} per atomic batch`);
   }
   if (bytes > LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes / 2) {
     throw new FlotillaError(
       'MESSAGE_TOO_LARGE',
-      `events: ${bytes} bytes are more than one atomic batch may have; append fewer events at once`,
+      `events: ${bytes} bytes exceed the size limit of an atomic batch; append fewer events at once`,
     );
   }
   return bytes;
@@ -86,11 +86,11 @@ export function checkCallSize(events: readonly NewEvent[]): number {
 
 /** Programs without types hand in anything: what would throw an error that is none of ours is refused first. */
 function checkInput(input: unknown, field: string): void {
-  if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: it must be an object`);
+  if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: must be an object`);
   const { parentId, metadata }: { readonly parentId?: unknown; readonly metadata?: unknown } = input;
   if (parentId !== undefined) checkText(parentId, field, 'parentId');
   if (metadata !== undefined && (typeof metadata !== 'object' || metadata === null))
-    throw invalidArgument(`${field}.metadata: it must be an object or a Map`);
+    throw invalidArgument(`${field}.metadata: must be an object or a Map`);
 }
 
 /** The same for what can be looked at afterwards. */
@@ -105,11 +105,11 @@ function checkTypes(event: NewEvent, field: string): void {
 }
 
 function checkText(value: unknown, field: string, part: string): void {
-  if (typeof value !== 'string') throw invalidArgument(`${field}.${part}: it must be a string`);
+  if (typeof value !== 'string') throw invalidArgument(`${field}.${part}: must be a string`);
 }
 
 function written(value: unknown, contentType: unknown, field: string): Uint8Array {
-  if (typeof contentType !== 'string') throw invalidArgument(`${field}.contentType: it must be a string`);
+  if (typeof contentType !== 'string') throw invalidArgument(`${field}.contentType: must be a string`);
   try {
     return encodePayload(value, contentType);
   } catch (error) {
@@ -121,7 +121,7 @@ function dataOf(data: string | Uint8Array | undefined, field: string): Uint8Arra
   if (data === undefined) return NO_DATA;
   if (data instanceof Uint8Array) return data;
   if (/\p{Surrogate}/u.test(data))
-    throw invalidArgument(`${field}.data: it holds a lone surrogate, which is not Unicode text`);
+    throw invalidArgument(`${field}.data: contains a lone surrogate, which is not Unicode text`);
   return Buffer.from(data, 'utf8');
 }
 

@@ -61,8 +61,8 @@ export class PendingBatches {
     if (this.calls >= LIMITS.clientPendingCalls || this.bytes + call.bytes > LIMITS.clientPendingBytes) {
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
-        `${this.calls} calls with ${this.bytes} bytes wait for their receipts; await produce(), or ` +
-          'drained() between calls',
+        `${this.calls} calls (${this.bytes} bytes) are waiting for receipts; ` +
+          'await produce(), or drained() between calls',
       );
     }
     this.calls++;

@@ -132,7 +132,7 @@ export class RpcProduceLink implements ProduceLink {
         this.events.onFailure(this, Number(requestId), failureFromProto(outcome.value));
         return;
       default: {
-        const why = `${this.address} answered with something that this version does not know`;
+        const why = `${this.address} sent an unsupported response; upgrade the client`;
         this.events.onFailure(this, Number(requestId), new FlotillaError('OUTCOME_UNKNOWN', why));
       }
     }

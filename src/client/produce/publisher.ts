@@ -28,7 +28,10 @@ export class Publisher {
     const events = toNewEvents(inputs);
     const bytes = checkCallSize(events);
     if (this.waitingBytes > 0 && this.waitingBytes + bytes > LIMITS.clientBufferBytes)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits to be published: await the calls before this one');
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        'too many events are waiting to be published; await earlier calls first',
+      );
     this.waitingBytes += bytes;
     const request = { stream: this.context.stream, events: [], packed: packBody(events) };
     const published = this.last.then(() => this.send(request, signal));

@@ -15,14 +15,14 @@ export function idOf(id: string | undefined, field: string): string {
 export function countOf(count: number | undefined, field: string): number {
   if (count === undefined) return 0;
   if (Number.isSafeInteger(count) && count >= 0) return count;
-  throw invalidArgument(`${field}: ${String(count)} is not a number of events; write 0 or more`);
+  throw invalidArgument(`${field}: ${String(count)} is not a number of events; use 0 or more`);
 }
 
 export function timeOf(time: number | Date | undefined, field: string): number | undefined {
   if (time === undefined) return undefined;
   const timeMs = time instanceof Date ? time.getTime() : time;
   if (!(Number.isSafeInteger(timeMs) && timeMs >= 0 && timeMs <= LATEST_TIMESTAMP_MS))
-    throw invalidArgument(`${field}: ${String(time)} is no time; give a Date, or whole milliseconds since 1970`);
+    throw invalidArgument(`${field}: ${String(time)} is not a valid time; use a Date or integer Unix milliseconds`);
   const problem = typeof time === 'number' ? timeProblem(time) : undefined;
   if (problem !== undefined) throw invalidArgument(`${field}: ${timeMs} ${problem}`);
   return timeMs;

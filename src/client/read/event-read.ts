@@ -111,7 +111,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       case 'gathered':
         return this.wantedOf(eventsOfPacks(content.value.gathered));
       default:
-        throw new FlotillaError('INTERNAL', `${address} sent something that this version does not know`);
+        throw new FlotillaError('INTERNAL', `${address} sent an unsupported response; upgrade the client`);
     }
   }
 
@@ -150,7 +150,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     } else if (!this.asked.tail && end < this.endCounter) {
       throw new FlotillaError(
         'NOT_READY',
-        `${address} is behind: it knows of ${end} events, and the read goes to ${this.endCounter}`,
+        `${address} is behind: it has ${end} events, but the read ends at ${this.endCounter}`,
       );
     }
   }

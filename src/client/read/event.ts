@@ -172,7 +172,7 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
       batch.bytes.byteLength !== bytes.byteLength ||
       crc32(batch.body) !== batch.header.bodyChecksum
     ) {
-      throw new FlotillaError('DATA_LOSS', 'a batch arrived damaged: its header or its checksum does not fit');
+      throw new FlotillaError('DATA_LOSS', 'received a corrupt batch: invalid header or checksum');
     }
     const reader = openStoredBatch(batch);
     const { baseCounter, actor, timestampMs } = batch.header;

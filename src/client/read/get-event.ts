@@ -25,7 +25,7 @@ export async function getEvent(context: ClientContext, id: string, options: Call
       await attempts.failed(toFlotillaError(error));
     }
   }
-  throw new FlotillaError('INTERNAL', 'the node answered without an event');
+  throw new FlotillaError('INTERNAL', 'the node responded without an event');
 }
 
 async function getFrom(

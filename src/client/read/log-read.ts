@@ -84,7 +84,7 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
         return records.length === 0 ? undefined : { kind: 'records', records };
       }
       default:
-        throw new FlotillaError('INTERNAL', `${address} sent something that this version does not know`);
+        throw new FlotillaError('INTERNAL', `${address} sent an unsupported response; upgrade the client`);
     }
   }
 
@@ -99,7 +99,7 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
     if (started.checkpointBytes > LIMITS.snapshotBytes)
       throw new FlotillaError(
         'MESSAGE_TOO_LARGE',
-        `the checkpoint at the log's begin has ${started.checkpointBytes} bytes`,
+        `the checkpoint at the start of the log has an invalid size of ${started.checkpointBytes} bytes`,
       );
     this.announced = started;
     this.pieces = [];
@@ -110,7 +110,7 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
   private addCheckpoint(piece: Uint8Array): LogPart | undefined {
     const { announced } = this;
     if (announced === undefined || this.start !== undefined)
-      throw new FlotillaError('INTERNAL', 'a checkpoint came that was not announced');
+      throw new FlotillaError('INTERNAL', 'received an unexpected checkpoint');
     this.pieces.push(piece);
     this.pieceBytes += piece.byteLength;
     if (this.pieceBytes < announced.checkpointBytes) return undefined;

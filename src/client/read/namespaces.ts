@@ -37,7 +37,7 @@ export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse
     const { after = '', limit = 0, signal } = options;
     this.signal = signal;
     if (!Number.isSafeInteger(limit) || limit < 0) {
-      throw invalidArgument(`limit: ${String(limit)} is not a number of namespaces; write 0 or more`);
+      throw invalidArgument(`limit: ${String(limit)} is not a number of namespaces; use 0 or more`);
     }
     this.rest = { stream, glob: glob ?? '', after, limit };
   }

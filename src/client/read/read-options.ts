@@ -106,7 +106,7 @@ export function requestOf(stream: string, options: ReadOptions): proto.ReadReque
   checkOptions(options, OPTIONS);
   const { consistency, channel } = options;
   if (consistency !== undefined && !Object.hasOwn(CONSISTENCIES, consistency)) {
-    throw invalidArgument(`consistency: ${String(consistency)} is not known; write "confirmed" or "local"`);
+    throw invalidArgument(`consistency: ${String(consistency)} is not known; use "confirmed" or "local"`);
   }
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol 0 is no bound; before 1 there is as little as before 0.

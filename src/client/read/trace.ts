@@ -93,7 +93,7 @@ class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceRespons
   get trace(): Trace {
     const events = treeOf(this.asked.up ? this.events.toReversed() : this.events);
     const [root] = events;
-    if (root === undefined) throw new FlotillaError('INTERNAL', 'the node answered without an event');
+    if (root === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
     return { root, events, truncated: this.truncated };
   }
 }

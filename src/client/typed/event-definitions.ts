@@ -26,20 +26,22 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
   constructor(schemas: Schemas) {
     checkOptions(schemas, {}, 'schemas');
     this.definitions = Object.entries(schemas).map(([text, schema]) => {
-      if (!isSchema(schema)) throw invalidArgument(`${text}: it needs a schema that speaks Standard Schema`);
+      if (!isSchema(schema)) throw invalidArgument(`${text}: the schema must implement Standard Schema`);
       return { template: new NamespaceTemplate(text), schema };
     });
     this.globs = this.definitions.map(({ template }) => template.glob);
     for (const [position, { template }] of this.definitions.entries()) {
       const other = this.definitions.slice(0, position).find((earlier) => earlier.template.overlaps(template));
       if (other === undefined) continue;
-      throw invalidArgument(`${other.template.text} and ${template.text} may be the same namespace: change one`);
+      throw invalidArgument(
+        `${other.template.text} and ${template.text} can match the same namespace; change one of them`,
+      );
     }
   }
 
   /** Events as every untyped call takes them. Their data is looked at as whoever reads it will find it. */
   encode(inputs: readonly InputAt<Schemas>[]): EventInput[] {
-    if (!Array.isArray(inputs)) throw invalidArgument('events: they must be an array');
+    if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
     return inputs.map((input: EventInput, position) => {
       const field = `events[${position}]`;
       checkOptions(input, {}, field);
@@ -69,7 +71,7 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
       };
       return typed as EventAt<Schemas>;
     } catch (error) {
-      const message = `event ${id} in ${excerpt(namespace)} is not what was defined: ${messageOf(error)}`;
+      const message = `event ${id} in ${excerpt(namespace)} does not match its definition: ${messageOf(error)}`;
       throw new FlotillaError('UNEXPECTED_EVENT', message, { cause: error });
     }
   }
@@ -81,7 +83,7 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
       if (params !== undefined) return { ...definition, params };
     }
     const templates = this.definitions.map(({ template }) => template.text).join(', ');
-    throw invalidArgument(`${field}: ${excerpt(namespace)} has the form of none of ${templates}`);
+    throw invalidArgument(`${field}: ${excerpt(namespace)} does not match any of ${templates}`);
   }
 }
 

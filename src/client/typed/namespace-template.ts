@@ -51,7 +51,7 @@ export class NamespaceTemplate {
     this.text = text;
     this.parts = text.split('/').map((part) => partOf(part, text));
     const names = this.parts.flatMap((part) => ('parameter' in part ? [part.parameter] : []));
-    if (new Set(names).size < names.length) throw refused(text, 'a parameter stands in it twice');
+    if (new Set(names).size < names.length) throw refused(text, 'a parameter appears twice');
   }
 
   /** What selects its namespaces. */
@@ -89,9 +89,9 @@ function partOf(text: string, template: string): Part {
   const parameter = /^\{([A-Za-z]\w*)\}$/.exec(text)?.[1];
   if (parameter !== undefined) return { parameter };
   if (!/[{}*?[]/.test(text)) return { literal: text };
-  throw refused(template, 'a parameter is a name in braces, such as {id}, and stands alone between slashes');
+  throw refused(template, 'a parameter must be a name in braces, such as {id}, that fills a whole path component');
 }
 
 function refused(template: string, why: string): Error {
-  return invalidArgument(`the template ${excerpt(template)} is wrong: ${why}`);
+  return invalidArgument(`the template ${excerpt(template)} is invalid: ${why}`);
 }

@@ -35,7 +35,7 @@ export function validate(schema: StandardSchema, value: unknown): unknown {
   if (result instanceof Promise) {
     // Its outcome is nobody's business any more.
     result.catch(() => undefined);
-    throw new TypeError('its schema answers with a promise, and events are checked at once');
+    throw new TypeError('asynchronous schemas are not supported');
   }
   if (result.issues === undefined) return result.value;
   throw new TypeError(result.issues.map(({ message, path }) => `${formatPath(path)}${message}`).join('; '));

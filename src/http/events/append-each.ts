@@ -44,7 +44,7 @@ function lineOf(result: Readonly<Record<string, unknown>>): string {
 function loneBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
   try {
     const { event, isDurable } = eventIn(text, type);
-    if (!isDurable) throw invalidArgument('durable: atomic=false is for events that are stored; leave it out');
+    if (!isDurable) throw invalidArgument('durable: atomic=false requires durable events');
     return { stream, content: { kind: 'events', events: [event] } };
   } catch (error) {
     if (error instanceof FlotillaError) return error;

@@ -40,7 +40,7 @@ export async function append(events: EventUseCases, request: Request, query: App
   if (query.atomic === false) {
     if (conditions.length > 0 || key !== undefined || isCloudEvent(request.headers))
       throw invalidArgument(
-        'atomic: append-condition, idempotency-key and ce-specversion go with one batch; leave out atomic=false',
+        'atomic: append-condition, idempotency-key and ce-specversion cannot be combined with atomic=false',
       );
     return appendEach(events, request, request.body.typeAmong(EVENT_TYPES));
   }
@@ -49,7 +49,7 @@ export async function append(events: EventUseCases, request: Request, query: App
   const { content, isDurable } = contentOf(await eventsIn(request));
   if (!isDurable) {
     if (conditions.length > 0 || key !== undefined)
-      throw invalidArgument('durable: append-condition and idempotency-key go with events that are stored');
+      throw invalidArgument('durable: append-condition and idempotency-key require durable events');
     return json(200, { nodes: await events.publish(request.caller, { stream, content }) });
   }
   try {
@@ -66,7 +66,7 @@ export function contentOf(sent: readonly SentEvent[]): {
 } {
   const isDurable = sent.every((each) => each.isDurable);
   if (!isDurable && sent.some((each) => each.isDurable))
-    throw invalidArgument('durable: some of the events are to be stored, and some are not: send them apart');
+    throw invalidArgument('durable: cannot mix durable and non-durable events; send them separately');
   return { content: { kind: 'events', events: sent.map(({ event }) => event) }, isDurable };
 }
 
@@ -81,7 +81,8 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
   const take = (text: JsonText): Promise<void> | undefined => {
     if (events.length === LIMITS.httpBatchEvents)
       throw invalidArgument(
-        `events: there are more than the ${LIMITS.httpBatchEvents} of a batch over HTTP: send several, or atomic=false`,
+        `events: exceeds the limit of ${LIMITS.httpBatchEvents} events per HTTP batch; ` +
+          'send several batches or use atomic=false',
       );
     const sent = eventIn(text, type);
     events.push(sent);
@@ -104,7 +105,7 @@ function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   try {
     values = JSON.parse(`[${decodeHeader(String(text))}]`);
   } catch (cause) {
-    throw invalidArgument(`append-condition: not JSON, such as {"globs":["/users/ann"]}: ${messageOf(cause)}`, {
+    throw invalidArgument(`append-condition: expected JSON such as {"globs":["/users/ann"]}: ${messageOf(cause)}`, {
       cause,
     });
   }
@@ -136,7 +137,7 @@ function stampFor(
 ): Pick<NewBatch, 'stamp' | 'firstSentAfterMs'> {
   if (key === undefined) return {};
   if (typeof key !== 'string' || key === '' || key.length > KEY_LENGTH_MAX)
-    throw invalidArgument(`idempotency-key: write 1 to ${KEY_LENGTH_MAX} characters`);
+    throw invalidArgument(`idempotency-key: must have 1 to ${KEY_LENGTH_MAX} characters`);
   const digest = createHash('sha256')
     .update(JSON.stringify([caller.principal, key]))
     .digest();
@@ -146,9 +147,8 @@ function stampFor(
 }
 
 const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
-  SEQUENCE_REUSED: 'it came with other events before; these were not appended',
-  PRODUCER_EXPIRED:
-    'the stream may have forgotten it: nothing was appended now, and whether the events are there already is not known',
+  SEQUENCE_REUSED: 'already used for different events; nothing was appended',
+  PRODUCER_EXPIRED: 'the key may have expired; this request appended nothing, but an earlier one may have succeeded',
 };
 
 /** The stream takes a key for a producer, and its refusals speak of one: the caller knows only the key. */

@@ -55,7 +55,7 @@ export class PendingText {
     if (length > LIMITS.httpEventBytes)
       throw new FlotillaError(
         'MESSAGE_TOO_LARGE',
-        `an event takes more than the ${LIMITS.httpEventBytes} bytes of JSON that it may have over HTTP: use gRPC`,
+        `an event exceeds the HTTP limit of ${LIMITS.httpEventBytes} bytes of JSON; use gRPC`,
       );
     if (length > this.buffer.byteLength) {
       const { buffer } = this;
@@ -69,7 +69,7 @@ export class PendingText {
   /** `separators`: how many bytes behind it were neither its own nor the next one's. */
   cut(separators = 0): JsonText {
     const { bytes } = this;
-    if (!isUtf8(bytes)) throw invalidArgument('body: it is not UTF-8');
+    if (!isUtf8(bytes)) throw invalidArgument('body: is not UTF-8');
     const text = { text: bytes.toString('utf8'), number: ++this.number, bytes: bytes.byteLength + separators };
     this.length = 0;
     if (this.buffer.byteLength > PENDING_BYTES) this.buffer = Buffer.allocUnsafe(PENDING_BYTES);
@@ -139,7 +139,7 @@ export class ValueCutter implements JsonCutter {
   }
 
   *end(): Generator<JsonText, void, void> {
-    if (this.state === 'elements') throw invalidArgument('body: it ends within an array');
+    if (this.state === 'elements') throw invalidArgument('body: unterminated array');
     if (this.state !== 'behind') yield this.pending.cut();
   }
 
@@ -163,7 +163,7 @@ export class ValueCutter implements JsonCutter {
 
   /** Whether a text ends before this byte; undefined where it is a part of one. */
   private onByte(byte: number): boolean | undefined {
-    if (this.state === 'behind') throw invalidArgument('body: something follows the array');
+    if (this.state === 'behind') throw invalidArgument('body: unexpected data after the array');
     if (this.state === 'before') {
       this.state = byte === OPENING_BRACKET ? 'elements' : 'value';
       this.depth = 1;
@@ -181,7 +181,7 @@ export class ValueCutter implements JsonCutter {
     if (byte === QUOTE) this.inString = true;
     else if (byte === OPENING_BRACKET || byte === OPENING_BRACE) this.depth++;
     else if ((byte === CLOSING_BRACKET || byte === CLOSING_BRACE) && --this.depth === 0)
-      throw invalidArgument('body: a brace is closed that was not opened');
+      throw invalidArgument('body: unmatched closing brace');
     return undefined;
   }
 }

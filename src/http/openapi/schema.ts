@@ -57,9 +57,9 @@ export function checkValue<S extends Schema>(schema: S, value: unknown, field: s
 function check(schema: Schema, value: unknown, field: string): void {
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
-    throw invalidArgument(`${field}: it must be ${types.map((type) => NOUNS[type]).join(' or ')}`);
+    throw invalidArgument(`${field}: must be ${types.map((type) => NOUNS[type]).join(' or ')}`);
   if (schema.enum !== undefined && !schema.enum.some((each) => each === value))
-    throw invalidArgument(`${field}: ${excerpt(String(value))} is none of ${schema.enum.join(', ')}`);
+    throw invalidArgument(`${field}: ${excerpt(String(value))} is not one of ${schema.enum.join(', ')}`);
   if (typeof value === 'number') checkRange(schema, value, field);
   else if (Array.isArray(value))
     for (const [at, item] of value.entries()) check(schema.items ?? {}, item, `${field}[${at}]`);
@@ -75,12 +75,12 @@ function checkKeys(schema: Schema, value: Readonly<Record<string, unknown>>, fie
   const { properties, required = [], additionalProperties } = schema;
   if (properties === undefined && additionalProperties === undefined) return;
   const missing = required.find((key) => !Object.hasOwn(value, key));
-  if (missing !== undefined) throw invalidArgument(`${placeOf(field, missing)}: it is missing`);
+  if (missing !== undefined) throw invalidArgument(`${placeOf(field, missing)}: is missing`);
   for (const [key, item] of Object.entries(value)) {
     const known = properties !== undefined && Object.hasOwn(properties, key) ? properties[key] : additionalProperties;
     if (known === undefined)
       throw invalidArgument(
-        `${field}: ${excerpt(key)} is unknown; there are ${Object.keys(properties ?? {}).join(', ')}`,
+        `${field}: ${excerpt(key)} is unknown; valid keys: ${Object.keys(properties ?? {}).join(', ')}`,
       );
     check(known, item, placeOf(field, key));
   }
@@ -133,11 +133,10 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (schema === undefined) {
       const names = Object.keys(parameters).join(', ') || 'none';
-      throw invalidArgument(`${excerpt(name)}: there is no such parameter here; there are: ${names}`);
+      throw invalidArgument(`${excerpt(name)}: unknown parameter; valid parameters: ${names}`);
     }
     const texts = query.getAll(name);
-    if (schema.type !== 'array' && texts.length > 1)
-      throw invalidArgument(`${name}: it is there ${texts.length} times`);
+    if (schema.type !== 'array' && texts.length > 1) throw invalidArgument(`${name}: appears ${texts.length} times`);
     const value = schema.type === 'array' ? texts : converted(schema, texts[0] ?? '');
     check(schema, value, name);
     values[name] = value;

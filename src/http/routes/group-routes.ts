@@ -372,7 +372,7 @@ function unparkingOf(
 export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof RESET>): GroupStart {
   const sinceMs = timeOf(since, 'since');
   if ([startAfter !== undefined, sinceMs !== undefined, fromNow].filter(Boolean).length > 1)
-    throw invalidArgument('startAfter: give one of startAfter, since and fromNow');
+    throw invalidArgument('startAfter: specify one of startAfter, since and fromNow');
   if (startAfter !== undefined) return { after: parseEventId(startAfter, 'startAfter') };
   if (sinceMs !== undefined) return { sinceMs };
   return fromNow ? 'end' : 'beginning';

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { Allowance } from '../../rpc/index.js';
 
-const REFUSAL = 'this node holds as many bodies of HTTP requests as it can: use another node, or try again';
+const REFUSAL = 'this node has reached its memory limit for HTTP request bodies; try again or use another node';
 
 /**
  * What some bodies may take. A body that is needed whole gives nothing back before it has arrived, so bodies that share

@@ -40,7 +40,7 @@ export function decoded(request: IncomingMessage): Decoded {
   const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
   const encoding = ENCODINGS.get(name);
   if (encoding === undefined && name !== 'identity')
-    throw invalidArgument(`content-encoding: it must be ${[...ENCODINGS.keys()].join(' or ')}, or left out`);
+    throw invalidArgument(`content-encoding: must be ${[...ENCODINGS.keys()].join(' or ')}, or omitted`);
   // Else the connection would go with the first failure, and the answer with it.
   const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
   if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };

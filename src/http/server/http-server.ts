@@ -237,8 +237,8 @@ function readinessAnswer({ ready, reasons, warnings = [] }: Readiness): Answer {
 }
 
 const REFUSALS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'the port is taken; end what uses it, or choose another with --http-port (0 turns HTTP off)',
-  EACCES: 'this user may not use the port; choose one above 1023 with --http-port',
+  EADDRINUSE: 'the port is in use; free it or choose another with --http-port (0 disables HTTP)',
+  EACCES: 'permission denied; choose a port above 1023 with --http-port',
   EADDRNOTAVAIL: "this host doesn't have the address; check --host",
   ENOTFOUND: "this host doesn't have the address; check --host",
 };

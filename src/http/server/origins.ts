@@ -38,7 +38,7 @@ export class Origins {
     if (isOwn || this.named.includes(origin)) return;
     throw new FlotillaError(
       'PERMISSION_DENIED',
-      'origin: pages of other servers may open no websocket here, but those of --cors-origin',
+      'origin: cross-origin WebSocket connections must be allowed with --cors-origin',
     );
   }
 }

@@ -54,7 +54,7 @@ export class Reply {
       signal: () => signal,
       reset: () => this.cut(),
     });
-    const leave = (): void => pieces.break(new FlotillaError('CANCELLED', 'the caller is gone'));
+    const leave = (): void => pieces.break(new FlotillaError('CANCELLED', 'the caller disconnected'));
     if (signal.aborted) leave();
     else signal.addEventListener('abort', leave, { once: true });
     const beat = (): unknown => response.headersSent && !response.writableNeedDrain && response.write(heartbeat);

@@ -47,9 +47,7 @@ export class RequestBody {
     const [type = ''] = (this.options.request.headers['content-type'] ?? '').toLowerCase().split(';', 1);
     const known = types.find((each) => each === type.trim());
     if (known !== undefined) return known;
-    throw invalidArgument(
-      `content-type: it must be ${types.join(' or ')}, such as: curl -H 'content-type: ${types[0]}'`,
-    );
+    throw invalidArgument(`content-type: must be ${types.join(' or ')}, such as: curl -H 'content-type: ${types[0]}'`);
   }
 
   /** The whole body, a JSON value that is what the schema asks for. */
@@ -107,7 +105,7 @@ export class RequestBody {
   /** A body with a bound is held as a whole, and has a time in which it must be there. */
   private async *pieces(bytesMax: number): AsyncGenerator<Buffer, void, void> {
     const { request, response, signal } = this.options;
-    const tooLarge = () => new FlotillaError('MESSAGE_TOO_LARGE', `${BODY}: it is larger than ${bytesMax} bytes`);
+    const tooLarge = () => new FlotillaError('MESSAGE_TOO_LARGE', `${BODY}: is larger than ${bytesMax} bytes`);
     if (Number(request.headers['content-length'] ?? 0) > bytesMax) throw tooLarge();
     const { pieces, windowBytes, close } = decoded(request);
     if (request.headers.expect !== undefined) response.writeContinue();
@@ -135,12 +133,12 @@ export class RequestBody {
 
 function refuse(error: unknown): never {
   if (isEncodingError(error))
-    throw invalidArgument(`${BODY}: it is not what its content-encoding says: ${error.message}`, { cause: error });
+    throw invalidArgument(`${BODY}: does not match its content-encoding: ${error.message}`, { cause: error });
   return gone();
 }
 
 function gone(): never {
-  throw new FlotillaError('CANCELLED', 'the caller is gone');
+  throw new FlotillaError('CANCELLED', 'the caller disconnected');
 }
 
 interface Lateness {
@@ -154,7 +152,7 @@ const NEVER_LATE: Lateness = { late: undefined, end: () => undefined };
 function lateness(ms: number): Lateness {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    const message = `${BODY}: it was not there after ${ms} ms; nothing was done`;
+    const message = `${BODY}: not received within ${ms} ms; nothing was done`;
     timer = setTimeout(() => reject(new FlotillaError('DEADLINE_EXCEEDED', message)), ms);
   });
   return { late, end: () => clearTimeout(timer) };

@@ -119,7 +119,7 @@ export class RequestHandler {
     const route = routes.get(method === 'HEAD' ? 'GET' : method);
     if (route === undefined) {
       const methods = [...routes.keys()].flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : each)).join(', ');
-      const detail = `only ${methods} are answered here`;
+      const detail = `method not allowed; use ${methods}`;
       return reply.sendProblem({ status: 405, code: 'INVALID_ARGUMENT', detail }, { Allow: methods });
     }
     const { signal } = reply;
@@ -179,7 +179,10 @@ export class RequestHandler {
   /** A websocket has one credential for life: its subscriptions would outlast the revocation of an earlier one. */
   private admitLater(call: Call, credential: string): Caller {
     const { authorization, caller } = call;
-    if (authorization !== undefined) throw invalidArgument('credential: this websocket has one; open another');
+    if (authorization !== undefined)
+      throw invalidArgument(
+        'credential: this WebSocket is already authenticated; open a new one to change credentials',
+      );
     try {
       return this.admit(call, `Bearer ${credential}`);
     } catch (error) {
@@ -246,12 +249,13 @@ export class RequestHandler {
     if ((most !== undefined && own.length > most) || ofAddress.length > LIMITS.callsOfNobodyPerAddress)
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
-        `${principal} has too many calls under way over HTTP: use another node`,
+        `${principal} has too many HTTP requests in flight; use another node`,
       );
     if (alike.length <= inAll) return;
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
-      `this node answers ${inAll} calls of this kind over HTTP already: use another node, gRPC, or try again`,
+      `this node has reached its limit of ${inAll} concurrent HTTP requests of this kind; ` +
+        'try again, or use another node or gRPC',
     );
   }
 
@@ -295,8 +299,8 @@ function requireOwnName(host: string | undefined, socket: Socket): void {
   if (isOwn || 'encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return;
   throw new FlotillaError(
     'PERMISSION_DENIED',
-    `host: ${excerpt(name)} is no name of this machine: call the node as localhost or by its address`,
+    `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address`,
   );
 }
 
-const NOWHERE = 'nothing is served here; there are /livez, /readyz, /metrics, and what /v1/docs shows';
+const NOWHERE = 'path not found; see /livez, /readyz, /metrics and the API reference at /v1/docs';

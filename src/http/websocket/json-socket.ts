@@ -30,7 +30,7 @@ export function credentialIn(protocols: string | undefined): string | undefined 
   const names = protocols.split(',').map((name) => name.trim());
   const credential = names.find((name) => name !== SUBPROTOCOL);
   if (names.includes(SUBPROTOCOL) && names.length <= 2) return credential;
-  throw invalidArgument(`sec-websocket-protocol: write ${SUBPROTOCOL}, and a credential if there is one`);
+  throw invalidArgument(`sec-websocket-protocol: expected ${SUBPROTOCOL} and an optional credential`);
 }
 
 /**
@@ -45,7 +45,7 @@ export function acceptSocket(
 ): Promise<JsonSocket> {
   return new Promise((resolve, reject) => {
     // Where the handshake is wrong `ws` answers that, and closes.
-    socket.once('close', () => reject(new FlotillaError('CANCELLED', 'the caller is gone')));
+    socket.once('close', () => reject(new FlotillaError('CANCELLED', 'the caller disconnected')));
     handshakes.handleUpgrade(request, socket, head, (accepted) => resolve(new JsonSocket(accepted, unsent)));
   });
 }
@@ -83,7 +83,7 @@ export class JsonSocket {
     socket.once('close', () => {
       clearInterval(beating);
       this.left.abort();
-      this.messages.break(new FlotillaError('CANCELLED', 'the caller is gone'));
+      this.messages.break(new FlotillaError('CANCELLED', 'the caller disconnected'));
     });
   }
 

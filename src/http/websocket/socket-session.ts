@@ -69,7 +69,7 @@ export class SocketSession {
   /** Resolves when the connection has ended. Rejects with CANCELLED where that broke, and for a defect. */
   async run(): Promise<void> {
     const { socket } = this.options;
-    const late = setTimeout(() => socket.refuse('say who calls: authenticate'), LIMITS.socketLoginMs);
+    const late = setTimeout(() => socket.refuse('authentication required'), LIMITS.socketLoginMs);
     if (this.caller !== NOBODY) clearTimeout(late);
     try {
       await Promise.race([this.receive(late), this.failed]);
@@ -106,7 +106,7 @@ export class SocketSession {
     }
     if (this.caller === NOBODY) {
       this.options.onAnswered('EventService/Socket', 'UNAUTHENTICATED');
-      throw new FlotillaError('UNAUTHENTICATED', 'op: authenticate comes first');
+      throw new FlotillaError('UNAUTHENTICATED', 'op: send authenticate first');
     }
     switch (op) {
       case 'subscribe':
@@ -121,7 +121,7 @@ export class SocketSession {
         return;
       }
       default:
-        throw invalidArgument(`op: there are ${Object.keys(MESSAGES).join(', ')}`);
+        throw invalidArgument(`op: must be one of ${Object.keys(MESSAGES).join(', ')}`);
     }
   }
 
@@ -138,11 +138,12 @@ export class SocketSession {
 
   private subscribe({ op: _, id, group, credit, ...query }: Message<'subscribe'>): void {
     const { service, socket, stream, address } = this.options;
-    if (this.subscriptions.has(id)) throw invalidArgument('id: another subscription has it; end that one first');
+    if (this.subscriptions.has(id))
+      throw invalidArgument('id: already used by another subscription; end that one first');
     if (this.subscriptions.size >= LIMITS.socketSubscriptions)
       throw new FlotillaError(
         'LIMIT_REACHED',
-        `a websocket follows ${LIMITS.socketSubscriptions} things at most: open another`,
+        `a WebSocket can have at most ${LIMITS.socketSubscriptions} subscriptions; open another connection`,
       );
     const { meter } = this.caller;
     const caller = meter === undefined ? this.caller : { ...this.caller, meter: meter.again() };
@@ -188,7 +189,7 @@ export class SocketSession {
   private find(id: string): { readonly of: Subscription; readonly ending: AbortController } {
     const found = this.subscriptions.get(id);
     if (found !== undefined) return found;
-    throw invalidArgument('id: there is no subscription of that id');
+    throw invalidArgument('id: subscription not found');
   }
 }
 

@@ -73,7 +73,7 @@ export class TailSubscription implements Subscription {
 
   answer({ count, acknowledged, refused, extended }: Answers): void {
     if (count === 0 || acknowledged.length + refused.length + extended.length > 0)
-      throw invalidArgument('count: say of how many events; only a group has them answered one by one');
+      throw invalidArgument('count: is required; only consumer groups acknowledge individual events');
     this.credit += count;
     this.renew();
   }
@@ -98,7 +98,7 @@ export class TailSubscription implements Subscription {
   private async sendAsWelcome(events: readonly Event[], signal: AbortSignal): Promise<void> {
     for (let from = 0; from < events.length; ) {
       await this.whenRenewed(signal);
-      if (signal.aborted) throw new FlotillaError('CANCELLED', 'the caller wants no more');
+      if (signal.aborted) throw new FlotillaError('CANCELLED', 'the caller unsubscribed');
       const some = events.slice(from, from + this.credit);
       from += some.length;
       await this.send(some, signal);
@@ -137,7 +137,7 @@ export class GroupSubscription implements Subscription {
   answer({ count, ref: requestId, acknowledged, refused, extended }: Answers): unknown {
     const credit = acknowledged.length + refused.length;
     if (count > 0 || credit + extended.length === 0)
-      throw invalidArgument('acknowledge: say what became of which events: acknowledge, retry, park or extend');
+      throw invalidArgument('acknowledge: specify at least one of acknowledge, retry, park or extend');
     return this.say({ settlement: { requestId, acknowledged, refused, extended, batch: undefined }, credit });
   }
 

@@ -56,7 +56,7 @@ export function accountNamed<Account extends AccountName>(all: readonly Account[
 
 /** Who fails to log in is not told whether there is such a user. */
 export function wrongPassword(): FlotillaError {
-  return new FlotillaError('UNAUTHENTICATED', 'user, password: there is no such user, or it has another password');
+  return new FlotillaError('UNAUTHENTICATED', 'user, password: invalid user name or password');
 }
 
 /** Why there can be no further one of this name. */
@@ -66,7 +66,10 @@ export function refusalOfAccount(
   { name }: AccountName,
 ): FlotillaError | undefined {
   const holder = accountNamed(all, name);
-  if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `there is already the ${what} "${holder.name}"`);
+  if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `${what} "${holder.name}" already exists`);
   if (all.length < LIMITS.accounts) return undefined;
-  return new FlotillaError('LIMIT_REACHED', `a cluster has at most ${LIMITS.accounts} of these: remove one first`);
+  return new FlotillaError(
+    'LIMIT_REACHED',
+    `the cluster has reached its limit of ${LIMITS.accounts} accounts of this kind; remove one first`,
+  );
 }

@@ -35,20 +35,20 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
     case 'member-leaving': {
       const { actor } = command.content;
       if (!state.members.some((member) => sameSeat(member, command.content)))
-        return invalidArgument(`actor ${actor} is no member`);
+        return invalidArgument(`actor ${actor} is not a member`);
       const others = state.members.filter((member) => member.actor !== actor);
       if (others.some(({ isLeaving }) => isLeaving !== true)) return undefined;
       return others.length === 0
-        ? invalidArgument('no other member would stay')
-        : new FlotillaError('MEMBERSHIP_CHANGING', 'the other members are being taken out: try again');
+        ? invalidArgument('cannot remove the last member')
+        : new FlotillaError('MEMBERSHIP_CHANGING', 'the other members are being removed; try again');
     }
     case 'stream':
       return refusalOfStream(command.content, state);
     case 'stream-deleted': {
       const entry = streamOf(state, command.content.group);
-      if (entry === undefined) return new FlotillaError('NOT_FOUND', 'the stream is deleted already');
+      if (entry === undefined) return new FlotillaError('NOT_FOUND', 'the stream is already deleted');
       return entry.placement === undefined
-        ? invalidArgument(`stream "${entry.name}" belongs to the cluster and can't be deleted`)
+        ? invalidArgument(`stream "${entry.name}" is a system stream and can't be deleted`)
         : undefined;
     }
     case 'stream-restored':
@@ -58,7 +58,7 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
     case 'api-key-secret':
     case 'api-key-revoked':
       return accountNamed(state.apiKeys, command.content.name) === undefined
-        ? new FlotillaError('NOT_FOUND', `there is no API key ${JSON.stringify(command.content.name)}`)
+        ? new FlotillaError('NOT_FOUND', `API key ${JSON.stringify(command.content.name)} not found`)
         : undefined;
     case 'user':
       return refusalOfAccount('user', state.users, command.content);
@@ -77,19 +77,19 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
 
 function refusalOfAbsent({ users }: ClusterState, { name }: AccountName): FlotillaError | undefined {
   if (accountNamed(users, name) !== undefined) return undefined;
-  return new FlotillaError('NOT_FOUND', `there is no user ${JSON.stringify(name)}`);
+  return new FlotillaError('NOT_FOUND', `user ${JSON.stringify(name)} not found`);
 }
 
 function refusalOfStream({ name }: NewStream, state: ClusterState): FlotillaError | undefined {
   const holder = streamNamed(state, name);
-  if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `there is a stream "${holder.name}"`);
+  if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `stream "${holder.name}" already exists`);
   if (state.streams.length < LIMITS.streams) return undefined;
   return new FlotillaError('LIMIT_REACHED', `a cluster has at most ${LIMITS.streams} streams: delete one first`);
 }
 
 function refusalOfRestored({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
   const restoredBy = streamOf(state, group)?.restoredBy;
-  if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is not being restored any more');
+  if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is no longer being restored');
   // It has the only copy, and may have been told to stop by now.
   if (!isWhole || standingOf(state.members).staying.includes(restoredBy)) return undefined;
   return new FlotillaError('NOT_READY', `actor ${restoredBy} is being removed: restore the stream at another node`);
@@ -101,16 +101,15 @@ function refusalOfMember({ content, predecessor }: MemberCommand, state: Cluster
   if (holder !== undefined && holder.instance !== member.instance && holder.instance !== predecessor)
     return new FlotillaError('FOREIGN_NODE', actorIsTaken(holder, holder.address));
   if (voucher.index > (state.vouchers.at(-1)?.index ?? 0)) return undefined;
-  return new FlotillaError('MEMBERSHIP_CHANGING', 'another node was taken in at the same time; try again');
+  return new FlotillaError('MEMBERSHIP_CHANGING', 'another node was added at the same time; try again');
 }
 
 /** What a node is told that comes with another data directory than the member of its name. `where`: a member. */
 export function actorIsTaken({ actor }: Member, where: string): string {
   return (
-    `actor id ${actor} is taken: in the cluster of ${where} it belongs to another data directory. ` +
-    'Start this node on that directory, or give it another --actor-id; a node that lost its data must not ' +
-    'come back under the same name ' +
-    `before the cluster has let it go (flotilla cluster remove ${actor})`
+    `actor id ${actor} is taken by another data directory in the cluster of ${where}. Start this node on ` +
+    'that directory, or use another --actor-id. If the data is lost, remove the old member before reusing ' +
+    `its id (flotilla cluster remove ${actor})`
   );
 }
 

@@ -134,7 +134,7 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
       return { ...state, users: state.users.filter((each) => each !== deleted) };
     }
     default:
-      throw new AssertionFailure(`a ${kind satisfies StreamRecordKind} record is none of the cluster's`);
+      throw new AssertionFailure(`unexpected ${kind satisfies StreamRecordKind} record in the cluster's log`);
   }
 }
 

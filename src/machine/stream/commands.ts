@@ -80,7 +80,8 @@ export function checkSettingsChanges(
     const value = changes[name];
     if (value === undefined || value === NO_BOUND || (Number.isSafeInteger(value) && value > 0)) continue;
     throw invalidArgument(
-      `${field(name)}: ${value} is no whole number from 1 to ${Number.MAX_SAFE_INTEGER}, or ${NO_BOUND} for no bound`,
+      `${field(name)}: ${value} is not a whole number from 1 to ${Number.MAX_SAFE_INTEGER}, ` +
+        `or ${NO_BOUND} for no limit`,
     );
   }
 }
@@ -216,7 +217,7 @@ export type StreamCommand = AppendCommand | OpenCommand | GroupCommand | ChangeS
 export function forwardedBatchOf(command: StreamCommand) {
   // The progress of a consumer group counts only where the leader has made it.
   if (command.kind !== 'events' || command.progress !== undefined)
-    throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream; nothing was proposed: ask the leader');
+    throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
   const { body, check, stamp, guard } = command;
   // What was found here does not count there: the leader gets what was sent.
   return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };

@@ -7,7 +7,7 @@ import { type BatchPlace, later, type NewestEvent, RecentEvents } from './recent
 /** The log has gone on further than this leader remembers since it was looked at: look again, and propose again. */
 export class OutdatedGuard extends FlotillaError {
   constructor() {
-    super('NOT_READY', 'the log has gone on while the conditions were looked at; nothing was appended: try again');
+    super('NOT_READY', 'the log advanced while the conditions were being checked; nothing was appended: try again');
   }
 }
 
@@ -60,6 +60,6 @@ export class GuardAdmission {
 
 function broken({ namespace, counter, actor }: NewestEvent): Decision {
   const id = formatEventId({ counter, actor });
-  const message = `event ${id} in ${namespace} breaks a condition; nothing was appended`;
+  const message = `event ${id} in ${namespace} violates a condition; nothing was appended`;
   return { kind: 'refuse', error: new FlotillaError('CONDITION_FAILED', message), isCertain: true };
 }

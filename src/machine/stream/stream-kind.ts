@@ -81,7 +81,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (writer !== undefined && !isOf(writer, command, machine.producers))
       return unlessOvertaken(
         'PERMISSION_DENIED',
-        `only producer "${writer}" may append to this stream, and of its holders the last that has opened it`,
+        `only the latest instance of producer "${writer}" may append to this stream`,
       );
     if (decision.kind === 'refuse') return decision;
     if (check?.refusal !== undefined) return { kind: 'refuse', error: check.refusal, isCertain: true };
@@ -93,11 +93,11 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private decideProgress(progress: Progress, groups: Pick<ConsumerGroups, 'get'>): Decision {
     const { group, generation, term } = progress;
     if (term !== this.term)
-      return refuse('DELIVERY_EXPIRED', `group "${group}" was led anew since: the events come again`);
+      return refuse('DELIVERY_EXPIRED', `the leader changed; consumer group "${group}" will redeliver these events`);
     const index = this.changedGroups.get(groupKey(group));
     if (index !== undefined) return { kind: 'wait', index };
     if (groups.get(group)?.generation === generation) return APPEND;
-    return refuse('DELIVERY_EXPIRED', `group "${group}" was deleted or set back since the events were delivered`);
+    return refuse('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
   }
 
   private decideStamp({ stamp, body: appended, check }: AppendCommand, known: KnownProducers): Decision {
@@ -175,8 +175,8 @@ function refusalForEpoch({ producer, epoch }: ProducerStamp, known: ProducerStat
     );
   return refuse(
     'PRODUCER_FENCED',
-    `producer "${known.name}" was opened anew, with epoch ${known.epoch}: the holder of epoch ${epoch} may ` +
-      'produce no more',
+    `producer "${known.name}" was reopened with epoch ${known.epoch}; ` +
+      `epoch ${epoch} is fenced and can no longer append`,
   );
 }
 
@@ -200,13 +200,13 @@ function decideSequence(
   if (batch === undefined)
     return refuse(
       'PRODUCER_EXPIRED',
-      `producer.sequence: batch ${sequence} of producer ${producer} is not among its last ` +
-        `${LIMITS.producerBatches}, which alone are remembered`,
+      `producer.sequence: batch ${sequence} of producer ${producer} is too old; ` +
+        `only its last ${LIMITS.producerBatches} batches are tracked`,
     );
   if (isSame(batch, body)) return { kind: 'known', place: batch };
   return refuse(
     'SEQUENCE_REUSED',
-    `producer.sequence: producer ${producer} has other events in the stream as its batch ${sequence}`,
+    `producer.sequence: producer ${producer} already appended different events as batch ${sequence}`,
   );
 }
 
@@ -225,8 +225,8 @@ function unlessOvertaken(code: ErrorCode, message: string): Decision {
 
 function forgotten({ producer }: ProducerStamp): string {
   return (
-    `producer.producer_id: the stream does not know producer ${producer} (any more), and what became of its earlier ` +
-    'batches is not known; this one was not appended: go on with a new producer'
+    `producer.producer_id: producer ${producer} is unknown or expired, ` +
+    'so the outcome of its earlier batches is unknown; this one was not appended: continue with a new producer'
   );
 }
 

@@ -287,7 +287,7 @@ export class StreamMachine implements StateMachine {
         return;
       default:
         // A kind of a stream without a case would change the state on no node, and nothing would tell of it.
-        throw new AssertionFailure(`a ${kind satisfies ClusterRecordKind} record is none of a stream's`);
+        throw new AssertionFailure(`unexpected ${kind satisfies ClusterRecordKind} record in a stream's log`);
     }
   }
 

@@ -27,14 +27,14 @@ export type ValidationChanges = Partial<Validation>;
 export function checkValidationChanges({ schemas = [], writer = '' }: ValidationChanges, field: string): void {
   if (writer !== '') checkProducerName(writer, 'writer');
   if (schemas.length > LIMITS.eventSchemas)
-    throw invalidArgument(`${field}: ${schemas.length} are more than the ${LIMITS.eventSchemas} of one change`);
+    throw invalidArgument(`${field}: ${schemas.length} schemas exceed the limit of ${LIMITS.eventSchemas} per change`);
   const globs = new Set<string>();
   for (const [position, { glob }] of schemas.entries()) {
     const at = `${field}[${position}].glob`;
     compileGlob(glob, at);
     if (glob.startsWith(SYSTEM_NAMESPACE_PREFIX))
-      throw invalidArgument(`${at}: ${excerpt(glob)} matches the system's events, which no schema is for`);
-    if (globs.has(glob)) throw invalidArgument(`${at}: ${excerpt(glob)} is there twice`);
+      throw invalidArgument(`${at}: ${excerpt(glob)} matches system events, which cannot have a schema`);
+    if (globs.has(glob)) throw invalidArgument(`${at}: ${excerpt(glob)} appears twice`);
     globs.add(glob);
   }
 }
@@ -70,7 +70,7 @@ export interface BatchCheck {
 /** The settings have changed since the events were looked at: look again, and propose again. */
 export class OutdatedCheck extends FlotillaError {
   constructor() {
-    super('NOT_READY', 'what the stream asks of its events has changed; nothing was appended: try again');
+    super('NOT_READY', "the stream's validation settings changed; nothing was appended: try again");
   }
 }
 
@@ -96,8 +96,9 @@ export class ValidationAdmission {
     const length = schemas.reduce((sum, { schema }) => sum + schema.length, 0);
     if (schemas.length <= LIMITS.eventSchemas && length <= LIMITS.eventSchemasBytes) return { kind: 'append' };
     const message =
-      `the stream would have ${schemas.length} schemas of ${length} characters together, where ` +
-      `${LIMITS.eventSchemas} of ${LIMITS.eventSchemasBytes} may be: remove one first; nothing was changed`;
+      `the stream would have ${schemas.length} schemas totalling ${length} characters, but the limit is ` +
+      `${LIMITS.eventSchemas} schemas and ${LIMITS.eventSchemasBytes} characters; remove one first; nothing was ` +
+      'changed';
     return { kind: 'refuse', error: new FlotillaError('LIMIT_REACHED', message), isCertain: true };
   }
 

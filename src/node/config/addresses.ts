@@ -18,7 +18,7 @@ export function parseAddress(text: string): Address {
   const colon = text.endsWith(']') ? -1 : text.lastIndexOf(':');
   if (colon < 0)
     throw new Error(
-      `${JSON.stringify(text)} has no port; write HOST:PORT, for instance ${text === '' ? 'node2' : text}:3000`,
+      `${JSON.stringify(text)} has no port; use HOST:PORT, for instance ${text === '' ? 'node2' : text}:3000`,
     );
   const host = text.slice(0, colon);
   if (host.includes(':') && !host.startsWith('['))
@@ -30,12 +30,12 @@ export function parseAddress(text: string): Address {
 export function parseHost(text: string): string {
   const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text;
   if (bare === '') throw new Error('the host is missing');
-  if (bare !== text && !isIPv6(bare)) throw new Error(`${JSON.stringify(text)} is no IPv6 address`);
+  if (bare !== text && !isIPv6(bare)) throw new Error(`${JSON.stringify(text)} is not a valid IPv6 address`);
   if (isIP(bare) !== 0) return bare;
   if (!/^[A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9_.])?$/.test(bare))
-    throw new Error(`${JSON.stringify(text)} is no host name or address`);
+    throw new Error(`${JSON.stringify(text)} is not a valid host name or address`);
   // Four numbers with dots that are no address, such as 127.0.0.256, would be looked up as a name.
-  if (/^[0-9.]+$/.test(bare)) throw new Error(`${JSON.stringify(text)} is no IPv4 address`);
+  if (/^[0-9.]+$/.test(bare)) throw new Error(`${JSON.stringify(text)} is not a valid IPv4 address`);
   return bare;
 }
 
@@ -43,7 +43,7 @@ export function parseHost(text: string): string {
 export function parsePort(text: string, min = 1): number {
   const port = /^[0-9]{1,5}$/.test(text) ? Number(text) : Number.NaN;
   if (!(port >= min && port <= PORT_MAX))
-    throw new Error(`${JSON.stringify(text)} is no port; it must be a number from ${min} to ${PORT_MAX}`);
+    throw new Error(`${JSON.stringify(text)} is not a valid port; it must be a number from ${min} to ${PORT_MAX}`);
   return port;
 }
 

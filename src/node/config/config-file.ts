@@ -18,7 +18,7 @@ export function settingsOfFile(path: string, read: (path: string) => string): So
   if (text.length > LIMITS.configFileBytes) {
     return {
       settings: new Map(),
-      problems: [`--config ${path}: is larger than ${LIMITS.configFileBytes} bytes and can't be a list of settings`],
+      problems: [`--config ${path}: exceeds the size limit of ${LIMITS.configFileBytes} bytes`],
     };
   }
   return settingsOfYaml(path, text);
@@ -40,7 +40,7 @@ function settingsOfYaml(path: string, text: string): SourceReading {
     const where = at(offset);
     if (!isOptionName(key) || key === 'config') {
       const known = OPTION_NAMES.filter((name) => name !== 'config');
-      problems.push(`${where}: ${JSON.stringify(key)} is no setting; there are ${known.join(', ')}`);
+      problems.push(`${where}: unknown setting ${JSON.stringify(key)}; valid settings: ${known.join(', ')}`);
       continue;
     }
     try {

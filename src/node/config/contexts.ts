@@ -26,7 +26,8 @@ export function parseContexts(text: string): Contexts {
   for (const [name, said] of Object.entries(recordIn(contexts ?? {}, 'contexts')))
     byName.set(name, contextIn(said, `contexts.${name}`));
   if (current === undefined || current === null) return { current: undefined, byName };
-  if (typeof current !== 'string' || !byName.has(current)) throw new Error(`${CURRENT} is none of its contexts`);
+  if (typeof current !== 'string' || !byName.has(current))
+    throw new Error(`${CURRENT} does not name a defined context`);
   return { current, byName };
 }
 
@@ -44,7 +45,8 @@ function documentOf(text: string): Document {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const [problem] = [...document.errors, ...document.warnings];
-  if (problem !== undefined) throw new Error(`line ${lines.linePos(problem.pos[0]).line} is no YAML (${problem.code})`);
+  if (problem !== undefined)
+    throw new Error(`line ${lines.linePos(problem.pos[0]).line} is not valid YAML (${problem.code})`);
   if (document.contents !== null && !isMap(document.contents)) throw new Error('it has no "contexts:"');
   return document;
 }
@@ -55,7 +57,7 @@ function contextIn(said: unknown, place: string): Context {
     const { [option]: value = undefined } = record;
     if (value === undefined) return [];
     if (typeof value !== 'string' && typeof value !== 'number')
-      throw new Error(`${place}.${option} is no single value`);
+      throw new Error(`${place}.${option} must be a single value`);
     return [[option, String(value)] as const];
   });
   requireNone(
@@ -72,11 +74,11 @@ function isContextOption(key: string): key is ContextOption {
 
 function recordIn(value: unknown, place: string): Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value };
-  throw new Error(`${place} is no list of "key: value" lines`);
+  throw new Error(`${place} must be a list of "key: value" lines`);
 }
 
 function requireNone(others: Readonly<Record<string, unknown>>, known: readonly string[], place = 'the file'): void {
   const [other] = Object.keys(others);
   if (other === undefined) return;
-  throw new Error(`${place} has ${JSON.stringify(other)}, which is no setting; there are ${known.join(', ')}`);
+  throw new Error(`${place} has the unknown setting ${JSON.stringify(other)}; valid settings: ${known.join(', ')}`);
 }

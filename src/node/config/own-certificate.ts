@@ -27,7 +27,7 @@ export class OwnCertificate {
     });
     const key = this.readWith('--tls-key', this.keyFile, (text) => {
       if (!new X509Certificate(certificate).checkPrivateKey(createPrivateKey(text)))
-        throw new Error(`it is not the key of the certificate in ${this.certificateFile}`);
+        throw new Error(`the key does not match the certificate in ${this.certificateFile}`);
     });
     return { certificate, key };
   }

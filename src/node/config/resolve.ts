@@ -120,7 +120,7 @@ function ownCertificateOf(values: Values, { readFile }: ConfigInput, problems: s
 function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInput): string[] {
   return files
     .filter((path) => (modeOf(path) & 0o077) !== 0)
-    .map((path) => `other users of this machine may read the cluster key in ${path}: chmod 600 ${path}`);
+    .map((path) => `other users can read the cluster key in ${path}; run: chmod 600 ${path}`);
 }
 
 /**
@@ -188,56 +188,55 @@ function conflictsOf(values: Values, settings: Settings): string[] {
     [
       values['peer-addr'].length > 0 && values['actor-id'] === undefined,
       'peer-addr',
-      'a node with peers needs an actor id of its own; ' +
-        `add --actor-id, 1 to ${LIMITS.actorIdMax}, unique in the cluster`,
+      `a node with peers needs an actor id; add --actor-id, 1 to ${LIMITS.actorIdMax}, unique in the cluster`,
     ],
     [
       !isLoopback(bound) && values.insecure !== true && values['cluster-key'].length === 0,
       'host',
       `${bound} can be reached from other machines, and without a key nothing is encrypted or authenticated; ` +
-        'add --cluster-key FILE (flotilla keygen makes one), leave --host at 127.0.0.1, or add --insecure where ' +
-        'everybody on that network may read and write',
+        'add --cluster-key FILE (create one with flotilla keygen), leave --host at 127.0.0.1, or add --insecure ' +
+        'if everyone on the network is trusted to read and write',
     ],
     [
       values['tls-cert'] !== undefined && values['tls-key'] === undefined,
       'tls-cert',
-      'a certificate is of no use without its private key; add --tls-key FILE',
+      'the certificate requires a private key; add --tls-key FILE',
     ],
     [
       values['tls-key'] !== undefined && values['tls-cert'] === undefined,
       'tls-key',
-      'the key is of no use without its certificate; add --tls-cert FILE',
+      'the private key requires a certificate; add --tls-cert FILE',
     ],
     [
       values['tls-cert'] !== undefined && values['cluster-key'].length === 0,
       'tls-cert',
-      'nodes know each other, and their callers, by the key of the cluster; add --cluster-key FILE',
+      'a cluster key is required to authenticate nodes and clients; add --cluster-key FILE',
     ],
     [
       advertise === undefined && isWildcard(bound),
       'host',
-      `others can't be told ${bound}; add --advertise HOST:PORT, an address of this machine that they can dial`,
+      `cannot advertise ${bound}; add --advertise HOST:PORT with an address that other machines can reach`,
     ],
     [
       advertise !== undefined && isWildcard(advertise.host),
       'advertise',
-      `others can't dial ${advertise?.host}; name an address of this machine`,
+      `other machines cannot connect to ${advertise?.host}; specify an address of this machine`,
     ],
     [
       httpPort === undefined && port + HTTP_PORT_OFFSET > PORT_MAX,
       'port',
-      `${port} + ${HTTP_PORT_OFFSET} is no port for HTTP; add --http-port PORT, or --http-port 0 to do without`,
+      `${port} + ${HTTP_PORT_OFFSET} is not a valid HTTP port; add --http-port PORT, or --http-port 0 to disable HTTP`,
     ],
     [
       httpPort !== undefined && httpPort !== 0 && httpPort === port,
       'http-port',
-      `${httpPort} is the gRPC port already; choose another`,
+      `${httpPort} is already the gRPC port; choose another`,
     ],
     [
       electionMs < HEARTBEATS_PER_ELECTION_TIMEOUT * heartbeatMs,
       'election-timeout',
       `${electionMs}ms must be at least ${HEARTBEATS_PER_ELECTION_TIMEOUT} heartbeat intervals, ` +
-        `and ${source('heartbeat-interval')} is ${heartbeatMs}ms; raise the one or lower the other`,
+        `but ${source('heartbeat-interval')} is ${heartbeatMs}ms; raise the timeout or lower the interval`,
     ],
   ];
   return conflicts.filter(([holds]) => holds).map(([, option, why]) => `${source(option)}: ${why}`);
@@ -279,7 +278,7 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
     logDestination: logFile === undefined ? { kind: 'stdout' } : { kind: 'file', path: resolve(logFile) },
     statusLog: values['status-log'],
     warnings: [
-      ...strayVariables(env).map((name) => `${name} is no setting and has no effect`),
+      ...strayVariables(env).map((name) => `${name} is not a known setting and has no effect`),
       ...reachWarnings(advertise, values['peer-addr']),
     ],
   };

@@ -19,8 +19,7 @@ export type Reader<T> = (written: unknown) => T;
 /** Of one word or number. */
 function word<T>(read: (text: string) => T): Reader<T> {
   return (written) => {
-    if (!isWord(written) && typeof written !== 'boolean')
-      throw new Error('takes a single value, not a list or nothing');
+    if (!isWord(written) && typeof written !== 'boolean') throw new Error('requires a single value');
     return read(String(written).trim());
   };
 }
@@ -29,7 +28,7 @@ function word<T>(read: (text: string) => T): Reader<T> {
 function list<T>(read: (texts: readonly string[]) => T, max: number): Reader<T> {
   return (written = []) => {
     const words: readonly unknown[] = Array.isArray(written) ? written : [written];
-    if (words.length > max || !words.every(isWord)) throw new Error(`takes a list of at most ${max} words`);
+    if (words.length > max || !words.every(isWord)) throw new Error(`takes a list of at most ${max} values`);
     return read(words.map((each) => String(each).trim()));
   };
 }
@@ -58,7 +57,8 @@ export const flag = word((value) => {
 /** A stream of the system's own. */
 export const ownStream = word((value) => {
   checkStreamName(value, 'STREAM');
-  if (value.toLowerCase() === DEFAULT_STREAM) throw new Error(`"${value}" is for events of users: name another stream`);
+  if (value.toLowerCase() === DEFAULT_STREAM)
+    throw new Error(`"${value}" is reserved for application events; choose another stream`);
   return value;
 });
 
@@ -89,13 +89,15 @@ function parseOrigin(value: string): string {
   const url = URL.canParse(value) ? new URL(value) : undefined;
   const origin = `${url?.protocol}//${url?.host}`;
   if (url !== undefined && url.href.replace(/\/$/, '') === origin && !origin.includes('*')) return origin;
-  throw new Error(`${JSON.stringify(value)} is no origin; write one as browsers do, such as https://shop.example`);
+  throw new Error(`${JSON.stringify(value)} is not a valid origin; use a form such as https://shop.example`);
 }
 
 export const actor: Reader<ActorId> = word((value) => {
   const id = /^[0-9]{1,5}$/.test(value) ? Number(value) : Number.NaN;
   if (!(id >= 1 && id <= LIMITS.actorIdMax))
-    throw new Error(`${JSON.stringify(value)} is no actor id; it must be a number from 1 to ${LIMITS.actorIdMax}`);
+    throw new Error(
+      `${JSON.stringify(value)} is not a valid actor id; it must be a number from 1 to ${LIMITS.actorIdMax}`,
+    );
   return actorId(id);
 });
 
@@ -147,7 +149,7 @@ export const logLevels: Reader<LogLevels> = list((values) => {
 function oneOf<Word extends string>(words: readonly Word[], text: string, what: string): Word {
   const found = words.find((word) => word === text);
   if (found !== undefined) return found;
-  throw new Error(`${JSON.stringify(text)} is no ${what}; there are ${words.join(', ')}`);
+  throw new Error(`${JSON.stringify(text)} is not a valid ${what}; use one of ${words.join(', ')}`);
 }
 
 interface Quantity {

@@ -90,7 +90,7 @@ export class AppliedState<M extends StateMachine> {
     if (machine.appliedIndex === before.index) return machine;
     throw new FlotillaError(
       'DATA_LOSS',
-      `a snapshot of ${before.index} holds the state as of ${machine.appliedIndex}: its log is damaged`,
+      `a snapshot of ${before.index} holds the state as of ${machine.appliedIndex}: its log is corrupt`,
     );
   }
 

@@ -66,7 +66,7 @@ export class HotLog {
       if (!follows(this.end, record)) {
         throw new FlotillaError(
           'DATA_LOSS',
-          `record ${record.index} of the leader does not continue this node's log: one of the two is damaged`,
+          `record ${record.index} of the leader does not continue this node's log: one of the two is corrupt`,
         );
       }
       this.append(record);
@@ -121,11 +121,11 @@ export class HotLog {
    * POSITION_REMOVED where `from` was given up, and SHUTTING_DOWN where the whole log was.
    */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
-    if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'this node gives up its replica of the log');
+    if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'this node is removing its replica of the log');
     if (from <= this.start.index) {
       throw new FlotillaError(
         'POSITION_REMOVED',
-        `record ${from} was given up; the log begins with record ${this.start.index + 1}`,
+        `record ${from} was deleted; the log begins with record ${this.start.index + 1}`,
       );
     }
     const hot = this.cache.slice(from, to, maxBytes);

@@ -49,7 +49,7 @@ export class Snapshots {
     if (before.index !== chunk.index || before.term !== chunk.indexTerm) {
       throw new FlotillaError(
         'DATA_LOSS',
-        `actor ${from} sent a snapshot of ${before.index} as one of ${chunk.index}: its log is damaged`,
+        `actor ${from} sent a snapshot of ${before.index} as one of ${chunk.index}: its log is corrupt`,
       );
     }
     this.install(checkpoint);

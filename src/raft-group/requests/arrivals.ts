@@ -58,6 +58,6 @@ export class Arrivals {
 function leaderless(): FlotillaError {
   return new FlotillaError(
     'NO_LEADER',
-    'this node is not in touch with a leader, so it may miss what is new: go on at another one',
+    'this node has no contact with a leader and may miss new events; continue on another node',
   );
 }

@@ -14,7 +14,7 @@ export interface Proposal<C extends Command> {
 
 const UNKNOWN = [
   'OUTCOME_UNKNOWN',
-  'leadership was lost after the proposal: what was proposed may have been appended, or may still be',
+  'leadership was lost after the proposal: it may have been appended, or may still be',
 ] as const;
 
 /** Another leader's entry is committed in its place, so this one never will be. */
@@ -26,7 +26,7 @@ const REPLACED = [
 export function notLeader(): FlotillaError {
   return new FlotillaError(
     'NOT_LEADER',
-    'this node does not lead, or is handing leadership over; nothing was proposed: try again, or ask the leader',
+    'this node is not the leader or is transferring leadership; nothing was proposed: try again or use the leader',
   );
 }
 

@@ -73,7 +73,10 @@ export class Proposer<C extends Command, M extends StateMachine> {
       this.openBytes + command.payloadBytes <= LIMITS.pendingProposalBytes
     )
       return undefined;
-    return new FlotillaError('TOO_MANY_REQUESTS', 'too much waits for its commit; nothing was proposed: try again');
+    return new FlotillaError(
+      'TOO_MANY_REQUESTS',
+      'too many proposals are waiting to commit; nothing was proposed: try again',
+    );
   }
 
   /** Why a command is not taken for want of disk space. */
@@ -90,7 +93,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
         : 'the disks of a majority are nearly full';
     return new FlotillaError(
       'DISK_NEARLY_FULL',
-      `${disks}: nothing was proposed; free some space, and it goes on by itself`,
+      `${disks}: nothing was proposed; appends resume automatically when you free disk space`,
     );
   }
 

@@ -52,7 +52,7 @@ export class ReadIndexes {
     return new Promise((resolve, reject) => {
       if (this.stopped) return reject(stopping());
       if (this.next.length >= LIMITS.pendingReadIndexes) {
-        return reject(new FlotillaError('TOO_MANY_REQUESTS', 'too many reads wait for confirmation; try again'));
+        return reject(new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting for confirmation; try again'));
       }
       this.next.push({ resolve, reject, untilMs: this.parts.clock.nowMs() + LIMITS.readIndexTimeoutMs });
       if (this.asked.length === 0) this.askNext();
@@ -112,7 +112,7 @@ export class ReadIndexes {
       reject(
         new FlotillaError(
           'NO_LEADER',
-          'no majority could confirm the read in time; ask again, or read what this node knows (consistency LOCAL)',
+          "no majority could confirm the read in time; try again, or read this node's local state (consistency LOCAL)",
         ),
       );
     }

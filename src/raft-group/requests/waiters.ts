@@ -36,7 +36,7 @@ export class IndexWaiters {
     if (this.stopped) throw stopping();
     await new Promise<void>((resolve, reject) => {
       const waiter: Waiter = { index, resolve: () => settle(resolve), reject: (error) => settle(() => reject(error)) };
-      const onAbort = (): void => waiter.reject(new FlotillaError('CANCELLED', 'the caller went away'));
+      const onAbort = (): void => waiter.reject(new FlotillaError('CANCELLED', 'the caller disconnected'));
       const settle = (finish: () => void): void => {
         this.waiters.delete(waiter);
         signal?.removeEventListener('abort', onAbort);
@@ -55,7 +55,7 @@ export class IndexWaiters {
     } catch (cause) {
       throw new FlotillaError(
         'OUTCOME_UNKNOWN',
-        'the node stopped before it could serve what the leader had taken: it may have been appended',
+        'the node stopped before applying a batch that the leader accepted: it may have been appended',
         { cause },
       );
     }

@@ -38,7 +38,7 @@ export class ClockWatch {
     const { logger } = this.options;
     const findings = this.findings();
     for (const { subject, text } of findings) if (!this.told.has(subject)) logger?.warn({}, text);
-    if (this.told.size > 0 && findings.length === 0) logger?.info({}, 'the clocks that were wrong agree again');
+    if (this.told.size > 0 && findings.length === 0) logger?.info({}, "the members' clocks agree again");
     const isOrWasWrong = findings.length + this.told.size > 0;
     this.told = new Set(findings.map(({ subject }) => subject));
     return isOrWasWrong;
@@ -66,8 +66,8 @@ export class ClockWatch {
     const { verdict, toleranceMs } = time;
     if (verdict.kind === 'off') {
       const text =
-        `this node's clock is ${offset(verdict.byMs)} of those of a majority of the members: set it right; ` +
-        'what it stamps as a leader gets their time';
+        `this node's clock is ${offset(verdict.byMs)} of a majority of the members; ` +
+        "correct it. As leader, it uses the majority's time for timestamps";
       return [{ subject: 'own', text }];
     }
     const findings = [...this.options.clocks.skewsMs()]
@@ -79,15 +79,15 @@ export class ClockWatch {
     if (verdict.kind === 'divided') {
       const apart = duration(verdict.apartMs);
       const text =
-        `the clocks of the members that can be asked are ${apart} apart, and no majority agrees on a time: ` +
-        'log time goes by the latest, and nothing is given up that is not too old by the earliest';
+        `the clocks of the reachable members are ${apart} apart, and no majority agrees on a time; ` +
+        'log time follows the latest clock, and retention follows the earliest';
       findings.push({ subject: 'divided', text });
     }
     if (tail.timeMs > now.latestMs + toleranceMs) {
       const ahead = offset(tail.timeMs - now.latestMs);
       const text =
-        `the stream's time is ${ahead} of the members' clocks: these are wrong, or were; ` +
-        `it is set back when they have stayed so for at most ${duration(LIMITS.clockTrustMs)}`;
+        `the stream's time is ${ahead} of the members' clocks, ` +
+        `which are or were wrong; if this persists, it is reset within ${duration(LIMITS.clockTrustMs)}`;
       findings.push({ subject: 'log time', text });
     }
     return findings;

@@ -58,7 +58,7 @@ export class Dialling {
   }
 
   private signalOfNextSocket(): AbortSignal {
-    if (this.ended) throw new Error('nothing is dialled any more');
+    if (this.ended) throw new Error('the connection is closed');
     const socket = new AbortController();
     this.sockets.push(socket);
     if (this.sockets.length > LIMITS.openSocketsPerChannel) this.sockets.shift();

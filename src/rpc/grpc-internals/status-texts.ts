@@ -40,15 +40,15 @@ export function whyUnconnected(details: string): string {
     .replace(/^.*Last error: (Error: )?/s, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
   const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
-  return hint === undefined ? reason : `what answers ${hint}: ${reason}`;
+  return hint === undefined ? reason : `the server ${hint}: ${reason}`;
 }
 
 const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
-  [/^Protocol error/, 'is no gRPC, and may be the HTTP port of a node'],
-  [/wrong version number/, 'speaks no TLS, as a cluster without a key'],
-  [/certificate/, 'has a certificate of another authority than the one given'],
+  [/^Protocol error/, "does not speak gRPC (this may be a node's HTTP port)"],
+  [/wrong version number/, 'does not use TLS (the cluster may have no key)'],
+  [/certificate/, 'has a certificate that the given CA did not sign'],
   // All that shows of a node that speaks TLS alone.
-  [/^Failed to connect$/, 'closes the connection, as a cluster with a key does'],
+  [/^Failed to connect$/, 'closed the connection (the cluster may require TLS)'],
 ];
 
 /**

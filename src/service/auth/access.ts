@@ -215,7 +215,7 @@ export class AccessUseCases {
   ): Promise<void> {
     if (user === '') requireCaller(caller);
     const name = user || (caller.account?.kind === 'user' ? caller.account.name : '');
-    if (name === '') throw invalidArgument('user: the caller is none; say whose password it is');
+    if (name === '') throw invalidArgument('user: is required when the caller is not a user');
     const { passwordHash: replaces } = await this.logIn.check(name, password, address);
     const passwordHash = await this.hashed(newPassword, 'new_password');
     // An administrator may have set another one since, which this node need not know of yet.
@@ -232,7 +232,7 @@ export class AccessUseCases {
   private async hashed(password: string, field = 'password'): Promise<string> {
     const { passwordLengthMin: min, passwordLength: max } = LIMITS;
     if (password.length < min || password.length > max)
-      throw invalidArgument(`${field}: it has ${password.length} characters; take ${min} to ${max}`);
+      throw invalidArgument(`${field}: has ${password.length} characters; must have ${min} to ${max}`);
     return await this.passwords.hash(password);
   }
 }
@@ -252,7 +252,7 @@ function requireNamed<Account extends ApiKey | User>(all: readonly Account[], na
   checkAccountName(name, 'name');
   const account = accountNamed(all, name);
   if (account !== undefined) return account;
-  throw new FlotillaError('NOT_FOUND', `there is no ${what} "${name}"`);
+  throw new FlotillaError('NOT_FOUND', `${what} "${name}" not found`);
 }
 
 function checkRateLimits(texts: readonly string[]): RateLimit[] {
@@ -263,9 +263,9 @@ function checkRateLimits(texts: readonly string[]): RateLimit[] {
     throw invalidArgument(`rate_limits: ${messageOf(error)}`);
   }
   if (limits.some(({ isGlobal }) => isGlobal))
-    throw invalidArgument('rate_limits: what is for all callers together is an option of the nodes');
+    throw invalidArgument('rate_limits: global limits can only be set in the node configuration');
   if (limits.length > LIMITS.rateLimits)
-    throw invalidArgument(`rate_limits: there are ${limits.length}; give up to ${LIMITS.rateLimits}`);
+    throw invalidArgument(`rate_limits: ${limits.length} limits exceed the maximum of ${LIMITS.rateLimits}`);
   return limits;
 }
 
@@ -273,14 +273,16 @@ function checkRateLimits(texts: readonly string[]): RateLimit[] {
 export function checkPermissions(permissions: readonly UncheckedPermission[]): Permission[] {
   const { length } = permissions;
   if (length < 1 || length > LIMITS.permissions)
-    throw invalidArgument(`permissions: there are ${length}; give 1 to ${LIMITS.permissions}`);
+    throw invalidArgument(`permissions: got ${length}; expected 1 to ${LIMITS.permissions}`);
   return permissions.map(({ actions, streams, namespaces }, at) => {
     const field = `permissions[${at}]`;
     const unknown = actions.find((action) => !ACTIONS_AND_ROLES.some((each) => each === action));
     if (unknown !== undefined)
-      throw invalidArgument(`${field}.actions: ${JSON.stringify(unknown)} is none of ${ACTIONS_AND_ROLES.join(', ')}`);
+      throw invalidArgument(
+        `${field}.actions: ${JSON.stringify(unknown)} is not one of ${ACTIONS_AND_ROLES.join(', ')}`,
+      );
     if (actions.length === 0)
-      throw invalidArgument(`${field}.actions: name at least one of ${ACTIONS_AND_ROLES.join(', ')}`);
+      throw invalidArgument(`${field}.actions: specify at least one of ${ACTIONS_AND_ROLES.join(', ')}`);
     if (streams.length > LIMITS.permissionTerms || namespaces.length > LIMITS.permissionTerms)
       throw invalidArgument(`${field}: it names more than ${LIMITS.permissionTerms} streams or namespaces`);
     for (const [position, name] of streams.entries()) checkStreamName(name, `${field}.streams[${position}]`);

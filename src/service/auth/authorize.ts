@@ -26,7 +26,7 @@ const LEADING_DOT = /\/\*?\./;
 export function authorize(caller: Caller, action: Action, stream?: string): void {
   const scope = namespacesFor(caller, action, stream);
   if (stream === undefined || scope === undefined || action === 'append') return;
-  throw denied(caller, action, stream, `; it may do so only with ${scope.globs.join(', ')}`);
+  throw denied(caller, action, stream, `; access is limited to ${scope.globs.join(', ')}`);
 }
 
 /** The same caller, for what does not count against its rate limits. */
@@ -69,13 +69,13 @@ export function isPermitted({ permissions }: Caller, action: Action, stream?: st
 
 /** Throws PERMISSION_DENIED where the caller may do nothing at all. */
 export function requireAnyPermission({ principal, permissions }: Caller): void {
-  if (permissions.length === 0) throw new FlotillaError('PERMISSION_DENIED', `${principal} may do nothing`);
+  if (permissions.length === 0) throw new FlotillaError('PERMISSION_DENIED', `${principal} has no permissions`);
 }
 
 /** Of a call that also logs in: throws UNAUTHENTICATED where nobody calls, and as {@link requireAnyPermission} does. */
 export function requireCaller(caller: Caller): void {
   if (caller === NOBODY)
-    throw new FlotillaError('UNAUTHENTICATED', 'user: say who logs in, or call with an API key or a token');
+    throw new FlotillaError('UNAUTHENTICATED', 'user: specify a user, or authenticate with an API key or a token');
   requireAnyPermission(caller);
 }
 
@@ -91,7 +91,10 @@ export function requireCovered({ principal, permissions }: Caller, asked: Permis
       const isWhole = granted.some((each) => each.namespaces.length === 0);
       const isPart = namespaces.length > 0 && namespaces.every((glob) => globs.some((by) => isCovered(glob, by)));
       if (!isWhole && !isPart)
-        throw new FlotillaError('PERMISSION_DENIED', `${field}: ${principal} may not ${action} there itself`);
+        throw new FlotillaError(
+          'PERMISSION_DENIED',
+          `${field}: ${principal} cannot grant ${action} beyond its own permissions`,
+        );
     }
 }
 
@@ -129,7 +132,7 @@ export function requireWithin(
   if (at !== -1)
     throw new FlotillaError(
       'PERMISSION_DENIED',
-      `conditions[${at}].globs: the caller may ask for namespaces below ${scope.globs.join(', ')} only`,
+      `conditions[${at}].globs: the caller may only use namespaces under ${scope.globs.join(', ')}`,
     );
 }
 

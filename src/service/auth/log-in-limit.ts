@@ -19,7 +19,7 @@ export class LogInLimit {
     const network = networkOf(address);
     const tries = this.tries.get(network) ?? 0;
     if (tries >= LIMITS.failedLogIns)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many log-ins from this address have failed: wait a minute', {
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many failed logins from this address; wait a minute', {
         retryAfterMs: Math.ceil(this.sinceMs + WINDOW_MS - nowMs),
       });
     this.tries.set(network, tries + 1);

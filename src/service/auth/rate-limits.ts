@@ -53,8 +53,8 @@ export class RateLimits {
     this.options.metrics.rateLimited.inc({ action });
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
-      `${by.name} may do no more than ${formatRateLimit(by.limit)} at this node; nothing was done: ` +
-        `try again in ${(retryAfterMs / 1000).toFixed(1)} s`,
+      `${by.name} exceeded the rate limit ${formatRateLimit(by.limit)} on this node; ` +
+        `nothing was done: try again in ${(retryAfterMs / 1000).toFixed(1)} s`,
       { retryAfterMs },
     );
   }

@@ -46,12 +46,13 @@ export class TokenUseCases {
     const { user = '', password = '', permissions = [], lifetimeMs } = request;
     if (user === '') requireCaller(caller);
     const { keys } = this.options;
-    if (keys === undefined) throw invalidArgument('a cluster without a key takes no tokens: everybody may call it');
+    if (keys === undefined)
+      throw invalidArgument('tokens are unavailable because a cluster without a key does not authenticate callers');
     const endMs = Date.now() + this.lifetimeOf(lifetimeMs);
     const allowed = permissions.length === 0 ? undefined : checkPermissions(permissions);
     const holder = user === '' ? caller : loggedIn(await this.options.logIn.check(user, password, address));
     if (holder.account === undefined)
-      throw invalidArgument('a token is made for a user or an API key: say who logs in, or call with a key');
+      throw invalidArgument('a token requires a user or an API key; log in as a user or authenticate with an API key');
     for (const [at, permission] of (allowed ?? []).entries()) requireCovered(holder, permission, `permissions[${at}]`);
     const expiresMs = Math.min(endMs, holder.expiresMs ?? endMs);
     // What is made of a token allows no more than that one does.
@@ -64,13 +65,13 @@ export class TokenUseCases {
     const token = keys.sign({ ...claims }, expiresMs);
     if (token.length <= LIMITS.tokenLength) return { token, expiresMs };
     throw invalidArgument(
-      `permissions: the token would have ${token.length} characters, and headers take ${LIMITS.tokenLength}`,
+      `permissions: the token would have ${token.length} characters, but the limit is ${LIMITS.tokenLength}`,
     );
   }
 
   private lifetimeOf(askedMs = 0): number {
     const { maxAgeMs } = this.options;
     if (askedMs <= maxAgeMs && askedMs >= 0) return askedMs || maxAgeMs;
-    throw invalidArgument(`lifetime_ms: ${askedMs} is not from 0 to ${maxAgeMs}, which --max-token-age allows`);
+    throw invalidArgument(`lifetime_ms: ${askedMs} is out of range; --max-token-age allows 0 to ${maxAgeMs}`);
   }
 }

@@ -110,20 +110,20 @@ async function requireRecord(stream: Stream, after: proto.LogPosition, end: Comm
   if (after.index < begin.index) {
     throw new FlotillaError(
       'POSITION_REMOVED',
-      `after: record ${after.index} is not kept any more; ` +
+      `after: record ${after.index} is no longer retained; ` +
         `the log begins with record ${begin.index + 1}, counter ${begin.nextCounter}`,
     );
   }
   if (after.index > end.index && !end.confirmed)
     throw new FlotillaError(
       'NOT_READY',
-      `this node knows of ${end.index} committed records, and not yet of record ${after.index}: use another one`,
+      `this node has committed ${end.index} records and has not reached record ${after.index}; use another node`,
     );
   const held = after.index > end.index ? undefined : await tailAt(stream, logIndex(after.index));
   if (held?.term === after.term && held.checksum === after.checksum) return;
   throw new FlotillaError(
     'POSITION_MISMATCH',
-    `after: record ${after.index} of this stream is another one, or none: this is another history`,
+    `after: record ${after.index} is missing or different in this stream; the histories have diverged`,
   );
 }
 

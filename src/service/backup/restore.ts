@@ -55,11 +55,11 @@ export class RestoreUseCases {
     let restoring: Restoring | undefined;
     let whole: Restoring | undefined;
     const take = async (part: CopyPart): Promise<void> => {
-      if (whole !== undefined) throw invalidArgument('end: something came behind it');
+      if (whole !== undefined) throw invalidArgument('end: must be the last message');
       if (part.kind === 'start') {
-        if (restoring !== undefined) throw invalidArgument('start: it came already');
+        if (restoring !== undefined) throw invalidArgument('start: was already sent');
         restoring = await this.begin(caller, part);
-      } else if (restoring === undefined) throw invalidArgument('start: it comes first');
+      } else if (restoring === undefined) throw invalidArgument('start: must be the first message');
       else if (part.kind === 'checkpoint') await restoring.log.addCheckpoint(part.piece);
       else if (part.kind === 'records') await restoring.log.addRecords(part.records);
       else whole = restoring;
@@ -70,7 +70,7 @@ export class RestoreUseCases {
         taking = take(part);
         return taking;
       });
-      if (whole === undefined) throw invalidArgument('end: it is missing');
+      if (whole === undefined) throw invalidArgument('end: is missing');
       await this.finish(caller, whole);
     } catch (error) {
       // The sender may be gone while what it sent last is still being taken in.
@@ -119,7 +119,7 @@ export class RestoreUseCases {
       await group.waitCommitted(group.tail.index, signal);
       return entry;
     } catch (cause) {
-      const message = `stream ${JSON.stringify(stream)} is there, and it is not known whether it has all its replicas`;
+      const message = `stream ${JSON.stringify(stream)} was restored, but may not have all its replicas yet`;
       throw new FlotillaError('OUTCOME_UNKNOWN', `${message}: ${messageOf(cause)}`, { cause });
     }
   }

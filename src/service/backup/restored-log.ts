@@ -55,7 +55,7 @@ export class RestoredLog {
     const { checkpointBytes } = this.options;
     this.pieces.push(piece);
     this.pieceBytes += piece.byteLength;
-    if (this.pieceBytes > checkpointBytes) throw invalidArgument('checkpoint: more bytes came than were announced');
+    if (this.pieceBytes > checkpointBytes) throw invalidArgument('checkpoint: received more bytes than announced');
     if (this.pieceBytes === checkpointBytes) this.log = await this.begin(Buffer.concat(this.pieces.splice(0)));
   }
 
@@ -82,7 +82,7 @@ export class RestoredLog {
 
   private get openLog(): OpenLog {
     if (this.log !== undefined) return this.log;
-    throw invalidArgument(`checkpoint: ${this.pieceBytes} of ${this.options.checkpointBytes} bytes came`);
+    throw invalidArgument(`checkpoint: received only ${this.pieceBytes} of ${this.options.checkpointBytes} bytes`);
   }
 
   private async begin(checkpoint: Uint8Array): Promise<OpenLog> {
@@ -146,6 +146,6 @@ function ofCopy<Result>(what: string, read: () => Result): Result {
     return read();
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
-    throw new FlotillaError('DATA_LOSS', `${what} is none of a stream: ${messageOf(cause)}`, { cause });
+    throw new FlotillaError('DATA_LOSS', `${what} is not valid stream data: ${messageOf(cause)}`, { cause });
   }
 }

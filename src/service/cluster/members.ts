@@ -68,7 +68,7 @@ function requireDispensable(view: MembersView, predecessor: Member): void {
   if (view.isLinked(predecessor))
     throw new FlotillaError(
       'NOT_READY',
-      `actor ${actor} is still linked as it was before; nothing was changed: try again`,
+      `the previous instance of actor ${actor} is still connected; nothing was changed: try again`,
     );
   for (const { membership } of groupsOfAllMembers(view)) requireQuorum(membership, membership, view, actor);
   requireQuorumWithout(view, actor);
@@ -102,7 +102,7 @@ export async function findMember(cluster: Cluster, actor: ActorId): Promise<Memb
   const find = (): Member | undefined => cluster.state.members.find((each) => each.actor === actor);
   // That there is none is final, so it is said only where a majority confirms that this node is not behind.
   const member = find() ?? (await cluster.group.confirmReadIndex().then(find));
-  if (member === undefined) throw invalidArgument(`actor ${actor} is no member`);
+  if (member === undefined) throw invalidArgument(`actor ${actor} is not a member`);
   return member;
 }
 
@@ -118,7 +118,7 @@ export async function transferLeadership(view: MembersView, id: number): Promise
   if (to !== undefined && !stream.group.membership.voters.includes(to)) {
     // The same: another node may lead by now, of whose voters this one has not heard.
     await stream.group.confirmReadIndex();
-    throw invalidArgument(`actor_id: actor ${to} is no voter of this cluster`);
+    throw invalidArgument(`actor_id: actor ${to} is not a voter of this cluster`);
   }
   if (await handOver(stream.group, LIMITS.transferMs, to)) {
     // What else this node does for the cluster goes with it, as far as that other node can take it.
@@ -161,7 +161,7 @@ function leading<Led extends { readonly group: Pick<HostedGroup, 'role' | 'leade
   if (led.group.role === 'leader') return led;
   const leader = addressOf(led.group.leader);
   if (leader === undefined) throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was changed: try again');
-  throw new FlotillaError('NOT_LEADER', 'this node does not lead; nothing was changed: ask the leader', { leader });
+  throw new FlotillaError('NOT_LEADER', 'this node is not the leader; nothing was changed: ask the leader', { leader });
 }
 
 function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
@@ -206,7 +206,7 @@ function requireQuorumWithout(view: MembersView, actor: ActorId): void {
     if (isJoint(membership) || (voters.length === 1 && voters.includes(actor) && learners.length > 0))
       throw new FlotillaError(
         'MEMBERSHIP_CHANGING',
-        'another change of the members is under way; nothing was changed: try again',
+        'another membership change is in progress; nothing was changed: try again',
       );
     requireQuorum(changeConfiguration(membership, [{ actor, to: 'removed' }]), membership, view, actor);
   }
@@ -224,12 +224,12 @@ function requireQuorum(next: Configuration, membership: Membership, view: Member
   const wayOut = away.some((actor) => actor !== leaving) ? 'bring them back, or remove them first' : 'bring it back';
   throw new FlotillaError(
     'QUORUM_AT_RISK',
-    `without actor ${leaving} the cluster could not go on: of the voters that decide (${voters.join(', ')}), ` +
+    `removing actor ${leaving} would leave no majority: of the voters (${voters.join(', ')}), ` +
       `${away.map((each) => `actor ${each}`).join(', ')} can't be reached. Nothing was changed: ${wayOut}`,
   );
 }
 
 export function asActor(id: number): ActorId {
   if (Number.isInteger(id) && id >= 1 && id <= LIMITS.actorIdMax) return actorId(id);
-  throw invalidArgument(`actor_id: ${id} is no actor id: 1 to ${LIMITS.actorIdMax}`);
+  throw invalidArgument(`actor_id: ${id} is not a valid actor id; use 1 to ${LIMITS.actorIdMax}`);
 }

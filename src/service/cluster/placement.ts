@@ -91,8 +91,8 @@ export class Placement {
     if (isDrained && successors.length === 0)
       throw new FlotillaError(
         'QUORUM_AT_RISK',
-        `without actor ${actor} nobody could lead: each other member is drained, leaving, or can't be reached. ` +
-          'Nothing was changed',
+        `without actor ${actor} no member could lead: ` +
+          "every other member is drained, leaving, or can't be reached. Nothing was changed",
       );
     await cluster.drain({ actor, instance, isDrained });
   }
@@ -109,7 +109,8 @@ export class Placement {
       const [next, ...others] = led.filter(({ id }) => successorsOf(state, id, group.self).length > 0);
       if (next === undefined) return led.flatMap(({ id }) => streamOf(state, id)?.name ?? []);
       await next.roleChanged(late);
-      if (late.aborted) throw new FlotillaError('NOT_READY', `${others.length + 1} groups are not handed over yet`);
+      if (late.aborted)
+        throw new FlotillaError('NOT_READY', `${others.length + 1} Raft groups have not transferred leadership yet`);
     }
   }
 }

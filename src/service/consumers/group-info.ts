@@ -57,7 +57,7 @@ export function groupOf(stream: Stream, name: string): ConsumerGroup {
 export function requireOpenGroup(stream: Stream, name: string): ConsumerGroup {
   const group = groupOf(stream, name);
   if (group.webhook === undefined) return group;
-  throw invalidArgument(`name: group "${group.name}" is a webhook: it has no other members, and settings of its own`);
+  throw invalidArgument(`name: "${group.name}" is a webhook and cannot be joined or configured as a consumer group`);
 }
 
 /** Counter of the event behind which a group begins, on the leader. Rejects as a read that begins there. */

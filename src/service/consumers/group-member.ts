@@ -110,8 +110,8 @@ export class MemberSession {
     if (credit > LIMITS.groupMemberEvents)
       throw invalidArgument(`credit: ${credit} is more than ${LIMITS.groupMemberEvents}`);
     if (join !== undefined) return this.join(join).then(() => this.joined?.say({ credit }));
-    if (this.joined === undefined) throw invalidArgument('join: is to come first');
-    if (settlement === undefined && credit === 0) throw invalidArgument('request: say what: a settlement or credit');
+    if (this.joined === undefined) throw invalidArgument('join: must be the first message');
+    if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
     const said = this.joined.say(request);
     // A member that does not read its answers is not listened to either.
@@ -121,7 +121,7 @@ export class MemberSession {
   }
 
   private async join(request: JoinRequest): Promise<void> {
-    if (this.joined !== undefined) throw invalidArgument('join: this member has joined');
+    if (this.joined !== undefined) throw invalidArgument('join: this consumer has already joined');
     const { streams, caller, calls } = this.options;
     const scope = namespacesFor(caller, 'consume', request.stream);
     const here = async (): Promise<undefined> => {
@@ -195,7 +195,7 @@ export class MemberSession {
   private joinElsewhere(to: ActorId, request: JoinRequest, stream?: Stream): void {
     const { calls, caller } = this.options;
     if (request.leaderOnly === true)
-      throw new FlotillaError('NOT_LEADER', 'this node does not lead the stream: join at its leader');
+      throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; join on the leader");
     const { address } = this.options.call;
     const call = { name: JOIN, request: { ...request, address } };
     const relay = calls.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
@@ -323,9 +323,9 @@ function passedOnAnswer(answer: MemberAnswer): PassedOnAnswer {
 function requireSameStream(own: string, named: string): void {
   if (named === '' || named.toLowerCase() === own.toLowerCase()) return;
   const [group, other] = [own, named].map((name) => JSON.stringify(name));
-  throw invalidArgument(`settlement.append.stream: the group's is ${group}, and ${other} is another`);
+  throw invalidArgument(`settlement.append.stream: must be the consumer group's stream ${group}, not ${other}`);
 }
 
 function leaderLost(): FlotillaError {
-  return new FlotillaError('NOT_LEADER', 'the leader of the stream is another one now, or is lost: join again');
+  return new FlotillaError('NOT_LEADER', "the stream's leader changed or is unreachable; join again");
 }

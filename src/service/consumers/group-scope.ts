@@ -20,7 +20,10 @@ export function requireVisible(stream: Stream, name: string, scope: Scope | unde
 export function requireManageable(stream: Stream, name: string, scope: Scope | undefined): void {
   requireVisible(stream, name, scope);
   if (scope !== undefined && groupOf(stream, name).webhook !== undefined)
-    throw new FlotillaError('PERMISSION_DENIED', `"${name}" is a webhook: that takes manage with all namespaces`);
+    throw new FlotillaError(
+      'PERMISSION_DENIED',
+      `"${name}" is a webhook, which requires the manage permission on all namespaces`,
+    );
 }
 
 /** The filter of a group that the caller makes: "everything" is all that it may see. Throws PERMISSION_DENIED. */
@@ -31,7 +34,8 @@ export function filterWithin(filter: FilterTerms, scope: Scope | undefined): Fil
   if (selectsWithin(narrowed, scope)) return narrowed;
   throw new FlotillaError(
     'PERMISSION_DENIED',
-    `settings.filter: the caller may make groups only for ${scope.globs.join(', ')}, and without ignore_case`,
+    `settings.filter: the caller may create consumer groups only for ${scope.globs.join(', ')}, ` +
+      'and without ignore_case',
   );
 }
 

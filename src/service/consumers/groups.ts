@@ -143,7 +143,7 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
   if (groups.get(name) === undefined && groups.size >= LIMITS.consumerGroups)
     throw new FlotillaError(
       'LIMIT_REACHED',
-      `the stream has ${LIMITS.consumerGroups} groups, which is as many as it may have: delete one first`,
+      `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
   const position = await positionOf(stream, start);
   await stream.consumers.change({ action: 'create', name, settings: wanted, position });
@@ -151,7 +151,7 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
   // What was left out is as the group has it.
   const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) return created;
-  throw new FlotillaError('ALREADY_EXISTS', `group "${created.name}" is there with other settings`);
+  throw new FlotillaError('ALREADY_EXISTS', `consumer group "${created.name}" already exists with different settings`);
 }
 
 async function change(stream: Stream, { name, settings }: GroupChanges, scope?: Scope): Promise<GroupInfo> {

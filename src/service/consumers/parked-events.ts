@@ -98,7 +98,7 @@ function checkRanges({ length }: readonly CounterRange[]): void {
   if (length <= LIMITS.unparkedRanges) return;
   throw new FlotillaError(
     'LIMIT_REACHED',
-    'globs: too many of the events between these stay parked: replay or drop those first, or leave the globs out',
+    'globs: too many non-matching parked events lie between the matches; replay or drop those first, or omit the globs',
   );
 }
 

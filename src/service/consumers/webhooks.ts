@@ -139,11 +139,20 @@ async function create(stream: Stream, { name, settings, start, secret }: NewWebh
   const groupSettings = settingsOf({ ...choicesOf(settings), order, ...OWN });
   const { groups } = stream.state;
   if (groups.get(name) !== undefined)
-    throw new FlotillaError('ALREADY_EXISTS', `there is a webhook or a consumer group "${name}": choose another name`);
+    throw new FlotillaError(
+      'ALREADY_EXISTS',
+      `a webhook or consumer group "${name}" already exists; choose another name`,
+    );
   if (groups.webhooks().length >= LIMITS.webhooks)
-    throw new FlotillaError('LIMIT_REACHED', `the stream has ${LIMITS.webhooks} webhooks: delete one first`);
+    throw new FlotillaError(
+      'LIMIT_REACHED',
+      `the stream has reached its limit of ${LIMITS.webhooks} webhooks; delete one first`,
+    );
   if (groups.size >= LIMITS.consumerGroups)
-    throw new FlotillaError('LIMIT_REACHED', `the stream has ${LIMITS.consumerGroups} groups: delete one first`);
+    throw new FlotillaError(
+      'LIMIT_REACHED',
+      `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
+    );
   const position = await positionOf(stream, start);
   await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
   return withSecret(stream, name, own);
@@ -206,7 +215,7 @@ function newest(secret = ''): WebhookSecret {
 function webhookOf(stream: Stream, name: string): WebhookGroup {
   const group = stream.state.groups.get(name);
   if (group !== undefined && isWebhook(group)) return group;
-  throw new FlotillaError('NOT_FOUND', `the stream has no webhook "${name}"`);
+  throw new FlotillaError('NOT_FOUND', `webhook "${name}" not found`);
 }
 
 function webhookInfoOf(stream: Stream, name: string): WebhookInfo {
@@ -219,7 +228,7 @@ function webhookInfoOf(stream: Stream, name: string): WebhookInfo {
 function withSecret(stream: Stream, name: string, { secret }: WebhookSecret): WebhookWithSecret {
   if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
     return { webhook: webhookInfoOf(stream, name), secret };
-  throw new FlotillaError('ALREADY_EXISTS', `somebody else has given webhook "${name}" a secret at the same time`);
+  throw new FlotillaError('ALREADY_EXISTS', `the secret of webhook "${name}" was changed by a concurrent request`);
 }
 
 function choicesOf({ filter, order, maxDeliveries, backoffMs, backoffMaxMs }: WebhookSettings): Choices {
@@ -243,12 +252,14 @@ function targetOf(before: Target, settings: WebhookSettings): Target {
 function checkUrl(text: string): void {
   const url = text.length <= LIMITS.webhookUrlLength && URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol))
-    throw invalidArgument(`url: it must be an http or https URL of at most ${LIMITS.webhookUrlLength} characters`);
+    throw invalidArgument(`url: must be an http or https URL of at most ${LIMITS.webhookUrlLength} characters`);
   if (url.username !== '' || url.password !== '')
-    throw invalidArgument('url: leave the user and password out: receivers tell by the signature who sends');
+    throw invalidArgument(
+      'url: must not contain a user or password; receivers authenticate requests by their signature',
+    );
 }
 
 function checkOneOf(field: string, value: string, known: readonly string[]): void {
   if (known.includes(value)) return;
-  throw invalidArgument(`${field}: ${JSON.stringify(value)} is none of ${known.join(', ')}`);
+  throw invalidArgument(`${field}: ${JSON.stringify(value)} is not one of ${known.join(', ')}`);
 }

@@ -89,11 +89,9 @@ export function checkBatch(content: BatchContent, limits: EventLimits): PackedBo
     return content.packed;
   }
   const { events } = content;
-  if (events.length === 0) throw invalidArgument('events: a batch has at least one event');
+  if (events.length === 0) throw invalidArgument('events: at least one event is required');
   if (events.length > LIMITS.eventsPerBatch) {
-    throw invalidArgument(
-      `events: ${events.length} are more than the ${LIMITS.eventsPerBatch} that one batch may have`,
-    );
+    throw invalidArgument(`events: ${events.length} events exceed the limit of ${LIMITS.eventsPerBatch} per batch`);
   }
   for (const [position, event] of events.entries()) checkNewEvent(event, limits, `events[${position}]`);
   return packBody(events);
@@ -141,7 +139,7 @@ export class Intake {
     if (body.count > 1 && byteLength > LIMITS.publishedBytes)
       throw new FlotillaError(
         'MESSAGE_TOO_LARGE',
-        `events: ${byteLength} bytes are more than the ${LIMITS.publishedBytes} of one call: send fewer at once`,
+        `events: ${byteLength} bytes exceed the limit of ${LIMITS.publishedBytes} per call; send fewer at once`,
       );
     if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), []);
     return body;

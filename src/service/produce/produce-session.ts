@@ -99,7 +99,7 @@ export class ProduceSession {
     const { requestId, batch } = numbered;
     try {
       if (batch instanceof FlotillaError) throw batch;
-      if (requestId === '0') throw invalidArgument('request_id: number the requests from 1 on');
+      if (requestId === '0') throw invalidArgument('request_id: must be 1 or greater');
       if (this.refusal !== undefined) throw this.refusal;
       // Before the stream is looked for: a caller must not learn whether another one exists.
       authorize(this.options.caller, 'append', batch.stream);

@@ -95,12 +95,12 @@ function knownChannel({ state: { channels } }: Stream, name: string, wanted: Sto
   if (known === undefined)
     throw new FlotillaError(
       'LIMIT_REACHED',
-      `the stream has ${LIMITS.channels} channels, which is as many as it may have: delete one first`,
+      `the stream has reached its limit of ${LIMITS.channels} channels; delete one first`,
     );
   if (JSON.stringify(known.filter) === JSON.stringify(wanted)) return known;
   throw new FlotillaError(
     'ALREADY_EXISTS',
-    `channel "${known.name}" is there with another filter: delete it first, or choose another name`,
+    `channel "${known.name}" already exists with a different filter: delete it first, or choose another name`,
   );
 }
 

@@ -114,8 +114,8 @@ async function confirmEnd(stream: Stream, { id, field }: EventBound): Promise<vo
     if (!(cause instanceof FlotillaError) || cause.code !== 'NO_LEADER') throw cause;
     throw new FlotillaError(
       'NO_LEADER',
-      `${field}: this node does not know of event ${formatEventId(id)} yet, ` +
-        'and waits for a majority to say where the stream ends; try again',
+      `${field}: this node does not have event ${formatEventId(id)} yet and is waiting for a majority ` +
+        'to confirm the end of the stream; try again',
       { cause },
     );
   }
@@ -145,6 +145,7 @@ export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: num
 /** `what` lies before the stream's begin. */
 export async function removed(stream: Stream, what: string): Promise<FlotillaError> {
   const first = await notOvertaken(stream.group, () => stream.events.locate(stream.first.firstCounter));
-  const there = first === undefined ? 'it has no event now' : `its first event is ${formatEventId(first.id)}`;
-  return new FlotillaError('POSITION_REMOVED', `${what} is not kept any more: ${there}`);
+  const there =
+    first === undefined ? 'the stream is now empty' : `the first retained event is ${formatEventId(first.id)}`;
+  return new FlotillaError('POSITION_REMOVED', `${what} is no longer retained: ${there}`);
 }

@@ -111,18 +111,18 @@ function checkCombination(request: ReadRequest): void {
   const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0, latest = false } = request;
   const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
   const contradictions: readonly (readonly [holds: boolean, why: string])[] = [
-    [startAfter !== '' && startAt !== '', 'start_at: give either start_after or start_at'],
-    [endBefore !== '' && endAt !== '' && !latest, 'end_at: give either end_before or end_at'],
-    [tail && endBefore !== '', 'end_before: a tail has no end; leave out one of the two'],
-    [tail && endAt !== '', 'end_at: a tail has no end; leave out one of the two'],
-    [tail && untilMs !== undefined, 'until_ms: a tail has no end; leave out one of the two'],
-    [tail && backwards, 'backwards: a tail goes forward; leave out one of the two'],
-    [backwards && last !== 0, 'last: backwards, limit says how many; use that'],
-    [channel !== '' && hasTerms(filter), 'channel: it says which events; leave out the glob and the filter'],
-    [fromNow && !tail, 'from_now: there is nothing to read from now on without tail'],
+    [startAfter !== '' && startAt !== '', 'start_at: specify either start_after or start_at'],
+    [endBefore !== '' && endAt !== '' && !latest, 'end_at: specify either end_before or end_at'],
+    [tail && endBefore !== '', 'end_before: cannot be combined with tail'],
+    [tail && endAt !== '', 'end_at: cannot be combined with tail'],
+    [tail && untilMs !== undefined, 'until_ms: cannot be combined with tail'],
+    [tail && backwards, 'backwards: cannot be combined with tail'],
+    [backwards && last !== 0, 'last: cannot be combined with backwards; use limit instead'],
+    [channel !== '' && hasTerms(filter), 'channel: cannot be combined with a glob or filter'],
+    [fromNow && !tail, 'from_now: requires tail'],
     [fromNow && latest, 'latest: cannot be combined with from_now, which skips all stored events'],
-    [nonDurable && !tail, 'non_durable: what is not stored comes only to a tail; ask for one'],
-    [fromNow && last !== 0, 'last: nothing comes before from_now; leave out one of the two'],
+    [nonDurable && !tail, 'non_durable: requires tail'],
+    [fromNow && last !== 0, 'last: cannot be combined with from_now'],
   ];
   const met = contradictions.find(([holds]) => holds);
   if (met !== undefined) throw invalidArgument(met[1]);
@@ -143,7 +143,9 @@ function timeOf(timeMs: number | undefined, field: string): number | undefined {
 /** Throws INVALID_ARGUMENT where it is no time of an event, UTC milliseconds. */
 export function checkedTime(timeMs: number, field: string): number {
   if (timeMs >= 0 && timeMs <= LATEST_TIMESTAMP_MS) return timeMs;
-  throw invalidArgument(`${field}: ${timeMs} is no time; it must be from 0 to ${LATEST_TIMESTAMP_MS} milliseconds`);
+  throw invalidArgument(
+    `${field}: ${timeMs} is not a valid time; it must be from 0 to ${LATEST_TIMESTAMP_MS} milliseconds`,
+  );
 }
 
 /** 0 and none are infinity. Throws INVALID_ARGUMENT. */

@@ -33,11 +33,13 @@ export class Reading {
   constructor(newAllowance: NewAllowance) {
     this.records = newAllowance({
       amount: LIMITS.readRecordsBytes,
-      refusal: 'the reads of this node hold all the memory that there is for them: use another node, or try again',
+      refusal: 'this node has reached its memory limit for reads; try again or use another node',
     });
     this.lists = newAllowance({
       amount: LIMITS.namespaceLists,
-      refusal: `this node makes ${LIMITS.namespaceLists} lists or traces already: use another node, or try again`,
+      refusal:
+        `this node has reached its limit of ${LIMITS.namespaceLists} concurrent listings ` +
+        'and traces; try again or use another node',
     });
   }
 
@@ -56,7 +58,7 @@ export class Reading {
     if (this.open >= LIMITS.openReads) {
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
-        `this node has ${LIMITS.openReads} reads open, which is as many as it takes: end some, or use another node`,
+        `this node has reached its limit of ${LIMITS.openReads} open reads; close some or use another node`,
       );
     }
     this.open++;
@@ -90,7 +92,7 @@ export class Reader implements Turns {
   }
 
   requireThere(): void {
-    if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader is gone');
+    if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader disconnected');
   }
 
   /** Runs one read of records with as much memory as it may need; {@link hold} reports how much it used. */

@@ -127,7 +127,7 @@ export class LeaderCalls {
 /** Where to pass a call on. Throws NOT_LEADER where another node has passed it on to this one: it goes no further. */
 export function leaderElsewhere({ group: { leader, self } }: Led, { via }: Caller): ActorId {
   if (via !== undefined || leader === self)
-    throw new FlotillaError('NOT_LEADER', 'this node does not lead any more; nothing was done: try again');
+    throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
   if (leader === undefined) throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was done: try again');
   return leader;
 }

@@ -60,7 +60,7 @@ export class RelayedCalls {
     const { name, principal, permissions } = relay.call;
     const answering = this.answering.get(name);
     if (answering === undefined)
-      throw new FlotillaError('UPGRADE_NEEDED', `the leader does not know ${JSON.stringify(name)}: upgrade it`);
+      throw new FlotillaError('UPGRADE_NEEDED', `the leader does not support ${JSON.stringify(name)}: upgrade it`);
     // A newer node may know of further actions.
     const known = permissions.map(({ actions, ...of }) => ({
       ...of,
@@ -83,7 +83,7 @@ export class RelayedCalls {
     const { isLasting } = options;
     const kind = isLasting ? 'lasting' : 'calls';
     if (this.passedOn[kind] >= LIMITS.relayedCalls)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'this node passes on as many calls as it may: use the leader', {
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'this node is forwarding too many calls; use the leader', {
         leader: this.relay.addressOf(to),
       });
     const { principal, permissions } = caller;
@@ -99,7 +99,10 @@ export class RelayedCalls {
     return {
       send: (said, bytes) => {
         if (bytes > 0 && this.unsentBytes > 0 && this.unsentBytes + bytes > LIMITS.relayedBytes)
-          throw new FlotillaError('TOO_MANY_REQUESTS', 'too much waits for the leader; nothing was done: try again');
+          throw new FlotillaError(
+            'TOO_MANY_REQUESTS',
+            'too many requests are waiting for the leader; nothing was done: try again',
+          );
         count(bytes);
         return relay.send(said, () => count(-bytes));
       },

@@ -145,7 +145,7 @@ export class Catalogue {
           continue;
         }
         const name = JSON.stringify(stream);
-        const message = `stream ${name} was created, and it is not known whether it takes events: ${messageOf(cause)}`;
+        const message = `stream ${name} was created, but may not accept events yet: ${messageOf(cause)}`;
         throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
       }
     }
@@ -172,8 +172,9 @@ export class Catalogue {
     if (isEnough()) return;
     throw new FlotillaError(
       'OUTCOME_UNKNOWN',
-      `stream ${JSON.stringify(stream)} is deleted, but actor ${[...left].join(' and actor ')} can't be reached. If ` +
-        'they run, they may take events for it until they hear of this: stop them before you use the name again',
+      `stream ${JSON.stringify(stream)} is deleted, but actor ${[...left].join(' and actor ')} can't ` +
+        'be reached. If still running, they may accept events until they learn of the deletion; stop ' +
+        'them before you reuse the name',
     );
   }
 
@@ -228,7 +229,7 @@ export class Catalogue {
   private entryNamed(name: string): CatalogueEntry {
     const entry = this.cluster.streamNamed(name);
     if (entry !== undefined) return entry;
-    throw new FlotillaError('NOT_FOUND', `stream: there is no stream ${JSON.stringify(name)}`);
+    throw new FlotillaError('NOT_FOUND', `stream: ${JSON.stringify(name)} not found`);
   }
 
   private summaryOf(entry: CatalogueEntry): StreamSummary {
@@ -322,7 +323,7 @@ async function giveUpUnfinished(cluster: Cluster, name: string): Promise<void> {
 
 /** An empty name means the default stream elsewhere; here it is more likely a variable that is not set. */
 function requireName(name: string): void {
-  if (name === '') throw invalidArgument('stream: is empty: name the stream');
+  if (name === '') throw invalidArgument('stream: a name is required');
   checkStreamName(name, 'stream');
 }
 
@@ -331,7 +332,7 @@ function initialSettingsOf({ validation, ...settings }: InitialSettings = {}): I
   const bounds = Object.fromEntries(Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND));
   if (validation === undefined) return bounds;
   if (validation.schemas !== undefined && validation.schemas.length > 0)
-    throw invalidArgument('settings.schemas: a new stream takes none: set them with SetStream once it is there');
+    throw invalidArgument('settings.schemas: cannot be set at creation; call SetStream after creating the stream');
   checkValidationChanges(validation, 'settings.schemas');
   return { ...bounds, validation };
 }

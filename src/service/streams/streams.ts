@@ -102,10 +102,12 @@ export function requireIncarnation(stream: Stream, incarnation: string, field = 
   if (!stream.group.isInTouch)
     throw new FlotillaError(
       'NO_LEADER',
-      `${field}: this node has another one, and hears no leader: it may have missed that the stream was created anew`,
+      `${field}: does not match this node's, ` +
+        'but the node has no leader and may have missed that the stream was recreated',
     );
   throw new FlotillaError(
     'POSITION_MISMATCH',
-    `${field}: the stream's is ${stream.group.incarnation}, not ${incarnation}: it was created anew or restored`,
+    `${field}: the stream has incarnation ${stream.group.incarnation}, ` +
+      `not ${incarnation}; it was recreated or restored`,
   );
 }

@@ -265,8 +265,8 @@ async function readSoundIdentity(path: string): Promise<NodeIdentity | undefined
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
     throw new LostPart(
-      `${error.message}: put back a copy of this very file, without which the node can't say who it is, or ` +
-        'restore a backup with "flotilla restore"',
+      `${error.message}: put back a copy of this file, ` +
+        'which identifies the node, or restore a backup with "flotilla restore"',
       undefined,
       error,
     );
@@ -277,8 +277,8 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
   if (found === undefined) {
     if (groups === 0) return;
     throw new LostPart(
-      `${path} holds data, but its identity file is missing: put the file back, or restore a backup with ` +
-        '"flotilla restore"; or, to begin anew as an empty node, move the folder away',
+      `${path} holds data, but its identity file is missing: put the file back, ` +
+        'or restore a backup with "flotilla restore"; or, to start over as an empty node, move the folder away',
       undefined,
     );
   }
@@ -291,8 +291,8 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
   }
   if (found.clusterId !== undefined && groups === 0) {
     throw new LostPart(
-      `${path} belongs to cluster ${found.clusterId}, but its data is missing: restore the folder "groups", or a ` +
-        'backup with "flotilla restore"; a node that forgot its votes must not come back under the same name',
+      `${path} belongs to cluster ${found.clusterId}, but its data is missing: restore the folder "groups", ` +
+        'or a backup with "flotilla restore"; a node that lost its votes must not rejoin with the same identity',
       found,
     );
   }
@@ -307,9 +307,9 @@ function notMeant(dataDir: string, actor: ActorId, others: readonly number[]): F
   const there = others.length === 1 ? `actor ${others[0]}` : `actors ${others.join(', ')}`;
   return new FlotillaError(
     'INVALID_ARGUMENT',
-    `${dataDir} holds the data of ${there} and none of actor ${actor}: start with --actor-id ` +
-      `${present(others[0], 'others are there')}, ` +
-      'or with --peer-addr to form a cluster, or with another --data-dir for a new one',
+    `${dataDir} holds the data of ${there} but not of actor ${actor}: start with --actor-id ` +
+      `${present(others[0], 'others are there')}, or with --peer-addr to form a cluster, or with another ` +
+      '--data-dir for a new one',
   );
 }
 
@@ -324,7 +324,7 @@ async function namesIn(path: string): Promise<string[]> {
     if (systemCodeOf(error) === 'ENOENT') return [];
     throw new FlotillaError(
       'INVALID_ARGUMENT',
-      `${path} can't be read: ${messageOf(error)}; choose another --data-dir, or give this user the right to read it`,
+      `${path} can't be read: ${messageOf(error)}; choose another --data-dir, or give this user read permission`,
       { cause: error },
     );
   }
@@ -348,8 +348,7 @@ async function writing(path: string, action: () => Promise<void>): Promise<void>
     if (error instanceof FlotillaError) throw error;
     throw new FlotillaError(
       'INVALID_ARGUMENT',
-      `${path} can't be written: ${messageOf(error)}; choose another --data-dir, or give this user the right to ` +
-        'write there',
+      `${path} can't be written: ${messageOf(error)}; choose another --data-dir, or give this user write permission`,
       { cause: error },
     );
   }

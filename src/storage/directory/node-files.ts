@@ -104,8 +104,8 @@ export async function readPlan(disk: Disk, nodePath: string): Promise<NewCluster
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
     throw new FlotillaError(
       'DATA_LOSS',
-      `${error.message}: it said how this node becomes the only member of a new cluster; put the file back, ` +
-        'recover another survivor, or restore a backup with "flotilla restore"',
+      `${error.message}: it contained this node's recovery plan; ` +
+        'put the file back, recover another survivor, or restore a backup with "flotilla restore"',
       { cause: error },
     );
   }
@@ -126,7 +126,6 @@ export async function requireNoPlan(disk: Disk, nodePath: string): Promise<void>
   if ((await readPlan(disk, nodePath)) === undefined) return;
   throw new FlotillaError(
     'INVALID_ARGUMENT',
-    `the recovery of ${nodePath} was begun and has not ended: run the same flotilla cluster recover again, and ` +
-      'then start the node',
+    `the recovery of ${nodePath} was interrupted: run the same flotilla cluster recover again, and then start the node`,
   );
 }

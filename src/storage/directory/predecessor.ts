@@ -125,9 +125,9 @@ async function hasEntries(path: string): Promise<boolean> {
 export function aloneWithDamage(error: FlotillaError, nodePath: string): FlotillaError {
   return new FlotillaError(
     error.code,
-    `${error.message}. Nobody else has this data: nothing was changed. "flotilla verify" names each damage in ` +
-      `${nodePath}; ` +
-      'restore a backup with "flotilla restore", or put back the damaged files; see docs/operations/recovery.md',
+    `${error.message}. No other node has this data; nothing was changed. Run "flotilla verify" to list ` +
+      `the corruption in ${nodePath}, then restore a backup with "flotilla restore" or replace the corrupt ` +
+      'files; see docs/operations/recovery.md',
     { cause: error },
   );
 }

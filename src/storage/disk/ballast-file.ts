@@ -194,8 +194,8 @@ export class BallastFile {
     const needed = `${(bytes / 2 ** 20).toFixed(1)} MiB`;
     return new FlotillaError(
       'DISK_NEARLY_FULL',
-      `the disk that ${this.nodePath} is on is full, and the ballast is used up: free ${needed} there, ` +
-        `or enlarge the disk, and try again (${messageOf(cause)})`,
+      `the disk containing ${this.nodePath} is full, and the ballast is used up: ` +
+        `free ${needed} there, or enlarge the disk, and try again (${messageOf(cause)})`,
       { cause },
     );
   }

@@ -119,8 +119,7 @@ export async function readCheckedFileAndRest<Content>(
   const bytes = await disk.readFile(path);
   if (bytes === undefined) return undefined;
   const found = decodeChecked<Content>(bytes);
-  if (found === undefined)
-    throw new FlotillaError('DATA_LOSS', `${path} is damaged: its checksum does not fit its content`);
+  if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is corrupt: checksum mismatch`);
   requireKnownFormat(path, found.content, newestFormat);
   return { content: found.content, rest: bytes.subarray(found.end) };
 }

@@ -91,8 +91,8 @@ export class SpaceGuard {
     if (this.pressure === 'ok') return [];
     const mebibytes = (bytes: number): string => `${(Math.max(0, bytes) / 2 ** 20).toFixed(1)} MiB`;
     return [
-      `the disk is nearly full: ${mebibytes(this.freeBytes)} are free, and no new events are taken below ` +
-        `${mebibytes(this.threshold)}`,
+      `the disk is nearly full: ${mebibytes(this.freeBytes)} are free, ` +
+        `and appends are rejected below ${mebibytes(this.threshold)}`,
     ];
   }
 
@@ -142,7 +142,7 @@ export class SpaceGuard {
       // What it lacks counts as gone already, so this changes nothing for events.
       if (ballast.missingBytes > 0) this.measuredFree -= await ballast.refill();
     } catch (error) {
-      logger.warn({ reason: messageOf(error) }, 'the free space of the disk can not be measured');
+      logger.warn({ reason: messageOf(error) }, 'failed to measure free disk space');
     }
   }
 
@@ -157,16 +157,17 @@ export class SpaceGuard {
     const { logger } = this.options;
     this.state = next;
     this.onChange(next);
-    if (next === 'ok') logger.info(fields, 'the disk has space again: new events are taken');
+    if (next === 'ok') logger.info(fields, 'disk space is available again; accepting appends');
     else if (next === 'low')
       logger.warn(
         fields,
-        'the disk is nearly full: this node takes no new events as a leader, and hands over if it can; free space',
+        'the disk is nearly full; rejecting appends as leader and transferring leadership ' +
+          'if possible. Free up disk space',
       );
     else
       logger.error(
         fields,
-        'the disk is all but full: this node accepts no new events, and goes on with elections and reads; free space',
+        'the disk is critically full; rejecting new events, but still serving elections and reads. Free up disk space',
       );
   }
 }

@@ -60,7 +60,7 @@ export class TwoSlotFile<Content> {
       const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
       if (newest === undefined)
-        throw new FlotillaError('DATA_LOSS', `${path} is damaged: neither of its two slots is valid`);
+        throw new FlotillaError('DATA_LOSS', `${path} is corrupt: neither of its two slots is valid`);
       const slots = new TwoSlotFile(file, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
       // The newest slot is on disk before the other one is touched, unless its fsync had failed: Linux takes such
       // pages for clean (Rebello et al., "Can Applications Recover from fsync Failures?"). So it is written again.

@@ -22,7 +22,7 @@ export class FormatReader {
       value += (byte & 127) * scale;
       if (byte < 128) return value;
     }
-    throw new RangeError('a number has no end');
+    throw new RangeError('unterminated varint');
   }
 
   /** Bytes behind their number. */
@@ -42,7 +42,7 @@ export class FormatReader {
     for (let copied = 0; copied < length; copied++) {
       const byte = this.bytes[this.at++];
       if (byte === undefined || offset + copied >= target.byteLength)
-        throw new RangeError(`${length} bytes are too many`);
+        throw new RangeError(`the length of ${length} bytes exceeds the limit`);
       target[offset + copied] = byte;
     }
   }

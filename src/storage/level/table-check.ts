@@ -93,7 +93,7 @@ async function holesIn(table: LiveTable): Promise<Hole[]> {
     handle = await open(table.path, 'r');
     const file = new TableFile(handle, table.bytes);
     const damaged = await damagedBlocks(file, await dataBlocks(file, table));
-    return damaged.map((block) => hole(block.from, block.to, `the block at ${block.offset} is damaged`));
+    return damaged.map((block) => hole(block.from, block.to, `the block at ${block.offset} is corrupt`));
   } catch (error) {
     // LevelDB itself misses a file before it reads any.
     if (systemCodeOf(error) === 'ENOENT') return [];
@@ -165,7 +165,7 @@ const UNCOMPRESSED = 0;
 export async function dataBlocks(file: TableFile, table: LiveTable): Promise<DataBlock[]> {
   const footer = await file.read(file.bytes - FOOTER_BYTES, FOOTER_BYTES);
   if (footer === undefined || viewOf(footer).getBigUint64(FOOTER_BYTES - 8, true) !== MAGIC)
-    throw new TableDamage('it does not end as a table does');
+    throw new TableDamage('invalid table footer');
   try {
     const reader = new FormatReader(footer);
     const [meta, index] = [blockOf(reader), blockOf(reader)];
@@ -204,13 +204,12 @@ function blocksNamedIn(block: Uint8Array): NamedBlock[] {
 
 export async function soundBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
   const read = await file.read(offset, bytes + TRAILER_BYTES);
-  if (read === undefined || !isSound(read, 0, bytes))
-    throw new TableDamage(`the block at ${offset}, which leads to others, is damaged`);
+  if (read === undefined || !isSound(read, 0, bytes)) throw new TableDamage(`the index block at ${offset} is corrupt`);
   const block = read.subarray(0, bytes);
   try {
     return read[bytes] === UNCOMPRESSED ? block : uncompress(block);
   } catch (error) {
-    throw new TableDamage(`the block at ${offset} is not what Snappy makes: ${messageOf(error)}`);
+    throw new TableDamage(`the block at ${offset} is not valid Snappy data: ${messageOf(error)}`);
   }
 }
 

@@ -85,7 +85,7 @@ export function hardStateOf({ term: ofState, vote }: StoredHardState): HardState
 export function olderCopyOf(boot: number, stampedBoot = 0): string | undefined {
   if (boot >= stampedBoot) return undefined;
   return (
-    `an older copy: it was written before start ${boot + 1} of this node, and start ${stampedBoot} has written to ` +
-    'it'
+    `an outdated copy: it predates boot ${boot + 1} of this node, ` +
+    `but the file was written during boot ${stampedBoot}`
   );
 }

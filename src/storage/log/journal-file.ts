@@ -92,7 +92,7 @@ export class JournalFile {
     const marker = await TwoSlotFile.open<JournalMarker>(disk, journalMarkerPath(groupsPath));
     try {
       const records = await disk.openFile(journalPath(groupsPath), { isJournal: true });
-      if (records === undefined) throw new Error(`${journalPath(groupsPath)} went, and not by this node`);
+      if (records === undefined) throw new Error(`${journalPath(groupsPath)} was removed by another process`);
       return new JournalFile(options, marker, records);
     } catch (error) {
       await marker.close();
@@ -156,7 +156,7 @@ export async function readJournal(disk: Disk, groupsPath: string): Promise<Journ
   const content = (await disk.readFile(path)) ?? new Uint8Array(0);
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
   if (marker === undefined && content.byteLength > 0)
-    throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or damaged: the journal may have lost its end`);
+    throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or corrupt: the journal may have lost its end`);
   const found = new Map<GroupId, LogRecord[]>();
   let offset = 0;
   for (let frame = frameAt(content, 0); frame !== undefined; frame = frameAt(content, offset)) {
@@ -169,7 +169,7 @@ export async function readJournal(disk: Disk, groupsPath: string): Promise<Journ
   if (marker === undefined || offset >= marker.bytes) return found;
   throw new FlotillaError(
     'DATA_LOSS',
-    `${path} is missing or damaged from byte ${offset} on: its marker says that it held ${marker.bytes} bytes`,
+    `${path} is missing or corrupt from byte ${offset}; its marker records a size of ${marker.bytes} bytes`,
   );
 }
 

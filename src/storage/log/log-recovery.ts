@@ -75,7 +75,7 @@ export async function recoverLog(
   if (begin.index !== marker.beginIndex) {
     throw new FlotillaError(
       'DATA_LOSS',
-      `group ${group}: the log begins after record ${begin.index} and should after record ${marker.beginIndex}: ` +
+      `group ${group}: the log begins after record ${begin.index} instead of record ${marker.beginIndex}: ` +
         `${oldest.directory} is not its first segment`,
     );
   }
@@ -153,8 +153,8 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
   if (continues && header.incarnation === oldest.incarnation && header.machine === oldest.machine) return;
   throw new FlotillaError(
     'DATA_LOSS',
-    `group ${header.group}: ${directory} begins after record ${before.index} and the segment before it ends with ` +
-      `record ${tail.index}, or they are of different histories: a segment is missing or was changed`,
+    `group ${header.group}: ${directory} begins after record ${before.index} and the segment before it ends ` +
+      `with record ${tail.index}, or their histories differ: a segment is missing or was changed`,
   );
 }
 
@@ -225,7 +225,8 @@ async function requireMarked(
 }
 
 function lost(group: GroupId, directory: string, tail: LogTail, place: LogPlace, source: string): FlotillaError {
-  const what = tail.index < place.index ? `ends with record ${tail.index}` : `holds another record ${place.index}`;
+  const what =
+    tail.index < place.index ? `ends with record ${tail.index}` : `contains a different record ${place.index}`;
   return new FlotillaError(
     'DATA_LOSS',
     `group ${group}: the log in ${directory} ${what}, but ${source} says that it held record ${place.index} of ` +

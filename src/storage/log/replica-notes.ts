@@ -28,8 +28,8 @@ export class ReplicaNotes {
     if (lost === undefined) return;
     throw new FlotillaError(
       'DATA_LOSS',
-      `${join(this.groupsPath, String(lost))} is missing, and this node had a replica there: put it back, or give ` +
-        `its events up by removing ${this.pathOf(lost)} and then deleting the stream`,
+      `${join(this.groupsPath, String(lost))} is missing, but this node had a replica there; ` +
+        `put it back, or discard its events by removing ${this.pathOf(lost)} and then deleting the stream`,
     );
   }
 

@@ -80,7 +80,7 @@ export class SegmentList {
 export function givenUp(index: LogIndex, before: LogTail): FlotillaError {
   return new FlotillaError(
     'POSITION_REMOVED',
-    `record ${index} was given up; the log begins with record ${before.index + 1}`,
+    `record ${index} was deleted; the log begins with record ${before.index + 1}`,
   );
 }
 

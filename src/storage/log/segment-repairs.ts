@@ -82,7 +82,7 @@ export class SegmentRepairs {
   private requireSpace({ directory, bytes }: Segment): void {
     // The copy stands in a write-ahead log first, and then in a table.
     if (this.parts.settings.healing.disk.hasSpaceFor(2 * bytesToOpen(bytes))) return;
-    throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is damaged, and the disk has no space to repair it`);
+    throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is corrupt, and the disk has no space to repair it`);
   }
 
   /** Waits for what is under way, and begins nothing more. */
@@ -158,7 +158,7 @@ export class SegmentRepairs {
   private async copyRecords(damaged: Segment, rebuilt: Segment, isObsolete: () => boolean): Promise<number> {
     const { source } = this.parts.settings.healing;
     const requireWanted = (): void => {
-      if (isObsolete()) throw new FlotillaError('CANCELLED', `${damaged.directory} is not needed any more`);
+      if (isObsolete()) throw new FlotillaError('CANCELLED', `${damaged.directory} is no longer needed`);
     };
     const end = damaged.tail;
     let fetched = 0;
@@ -174,14 +174,14 @@ export class SegmentRepairs {
         records = continuing(tail, (await source?.fetch(damaged.group, next, end.index)) ?? []);
         fetched += records.length;
       }
-      if (records.length === 0) throw new FlotillaError('DATA_LOSS', `no node that can be reached has record ${next}`);
+      if (records.length === 0) throw new FlotillaError('DATA_LOSS', `no reachable node has record ${next}`);
       await rebuilt.write(tail, records);
     }
     const { tail } = rebuilt;
     if (!isSamePlace(end, tail) || tail.nextCounter !== end.nextCounter)
       throw new FlotillaError(
         'DATA_LOSS',
-        `the rebuilt segment ends otherwise than its footer says, with record ${tail.index}`,
+        `the rebuilt segment ends with record ${tail.index}, which does not match its footer`,
       );
     return fetched;
   }
@@ -255,10 +255,10 @@ function beyondRepair(damage: SegmentDamage): FlotillaError {
       : `the events ${before.nextCounter} to ${tail.nextCounter - 1}`;
   return new FlotillaError(
     'DATA_LOSS',
-    `${damage.message}. It lies among the records ${before.index + 1} to ${tail.index} of ${directory}, ${events}, ` +
-      'and no other node could give it; what stands before and after it is served. ' +
-      'With the node stopped, "flotilla verify" names each damage; a backup is put back with "flotilla restore": ' +
-      'see docs/operations/recovery.md',
+    `${damage.message}. The corruption is within records ${before.index + 1} to ${tail.index} of ${directory}, ` +
+      `${events}, and no other node could supply a copy; earlier and later records are still served. Stop the ` +
+      'node and run "flotilla verify" for details, or restore a backup with "flotilla restore"; see ' +
+      'docs/operations/recovery.md',
     { cause: damage },
   );
 }

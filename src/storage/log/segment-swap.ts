@@ -79,7 +79,7 @@ export async function recoverSwap(
   } else {
     throw new FlotillaError(
       'DATA_LOSS',
-      `group ${group}: ${segmentsPath} is missing, and ${staged} is not the log that the marker speaks of`,
+      `group ${group}: ${segmentsPath} is missing, and ${staged} does not match the marker`,
     );
   }
 }

@@ -125,8 +125,8 @@ export async function readCheckpoint(disk: Disk, { directory, before }: Checkpoi
   if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
   const { content, rest } = found;
   const isWhole = content.stateBytes === rest.byteLength && content.stateChecksum === crc32(rest);
-  if (!isWhole) throw new FlotillaError('DATA_LOSS', `${path} is damaged: its checksum does not fit its content`);
+  if (!isWhole) throw new FlotillaError('DATA_LOSS', `${path} is corrupt: checksum mismatch`);
   if (!isSamePlace(before, content))
-    throw new FlotillaError('DATA_LOSS', `${path} is of another place in the log: it was copied or renamed`);
+    throw new FlotillaError('DATA_LOSS', `${path} belongs to another position in the log: it was copied or renamed`);
   return rest;
 }

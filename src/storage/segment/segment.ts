@@ -246,7 +246,7 @@ export class Segment {
         database.scan((entries) => {
           for (const { index, bytes } of entries) {
             const expected = logIndex(contents.tail.index + 1);
-            if (index !== expected) throw this.damage(expected, `it is missing; the next one there is ${index}`);
+            if (index !== expected) throw this.damage(expected, `it is missing; the next record is ${index}`);
             const record = this.verify(expected, bytes, contents.tail);
             contents.add(record);
             visit(record);
@@ -340,7 +340,7 @@ export class Segment {
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
       throw this.damage(index, messageOf(error), error);
     }
-    if (record.index !== index) throw this.damage(index, `record ${record.index} stands in its place`);
+    if (record.index !== index) throw this.damage(index, `found record ${record.index} instead`);
     if (before !== undefined && !follows(before, record))
       throw this.damage(index, 'it does not continue the record before it');
     return record;

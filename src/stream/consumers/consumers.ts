@@ -77,9 +77,13 @@ export class Consumers {
       await this.append({ term, group: state.name, generation, payload });
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'DELIVERY_EXPIRED') throw error;
-      throw new FlotillaError('NOT_READY', `group "${name}" has changed meanwhile; nothing was done: try again`, {
-        cause: error,
-      });
+      throw new FlotillaError(
+        'NOT_READY',
+        `consumer group "${name}" was changed concurrently; nothing was done: try again`,
+        {
+          cause: error,
+        },
+      );
     }
   }
 
@@ -89,7 +93,7 @@ export class Consumers {
     // A new leader has applied all that came before it then.
     await group.confirmReadIndex();
     if (group.role !== 'leader')
-      throw new FlotillaError('NOT_LEADER', 'groups run on the leader of their stream: go on there');
+      throw new FlotillaError('NOT_LEADER', "consumer groups run on the stream's leader; connect to the leader");
     const state = group.state.machine.groups.get(name);
     if (state === undefined) throw unknownGroup(name);
     const { runner } = this.running.get(state.name) ?? this.begin(state);
@@ -137,7 +141,7 @@ export class Consumers {
   }
 
   stop(): void {
-    const reason = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; go on at another one');
+    const reason = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node');
     for (const { runner } of this.running.values()) runner.stop(reason);
   }
 
@@ -150,11 +154,11 @@ export class Consumers {
     const { group } = this.options;
     // In a later term what was on its way into the log may be there, or not.
     if (group.role !== 'leader' || group.term !== term)
-      return new FlotillaError('NOT_LEADER', 'this node does not lead the stream any more: go on at its leader');
+      return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
     if (state === undefined) return unknownGroup(name);
     const { generation, settings, webhook } = begun;
     if (state.generation === generation && state.settings === settings && state.webhook === webhook) return undefined;
-    return new FlotillaError('NOT_READY', `group "${name}" was set back or changed: join it again`);
+    return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
   }
 
   private begin(state: ConsumerGroup): Running {
@@ -162,7 +166,10 @@ export class Consumers {
     const { name, position, settled, settings } = state;
     // An event that is being answered would be delivered again, and answered twice.
     if (this.writing.has(name))
-      throw new FlotillaError('NOT_READY', `group "${name}" still writes earlier answers: join it again`);
+      throw new FlotillaError(
+        'NOT_READY',
+        `consumer group "${name}" is still writing earlier acknowledgements; join it again`,
+      );
     const memory = new GroupShare(budget.groupMemory);
     const feed = new Feed({
       group,
@@ -197,7 +204,10 @@ export class Consumers {
   ): ReturnType<AppendProgress> {
     const { group: name } = progress;
     if ((this.running.get(name)?.runner ?? runner) !== runner)
-      throw new FlotillaError('DELIVERY_EXPIRED', `group "${name}" was changed since: the events come again`);
+      throw new FlotillaError(
+        'DELIVERY_EXPIRED',
+        `consumer group "${name}" was changed; the events will be redelivered`,
+      );
     const count = (entries: number): void => {
       const open = (this.writing.get(name) ?? 0) + entries;
       if (open === 0) this.writing.delete(name);
@@ -214,5 +224,5 @@ export class Consumers {
 const NO_PROGRESS = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };
 
 export function unknownGroup(name: string): FlotillaError {
-  return new FlotillaError('NOT_FOUND', `the stream has no group "${name}"`);
+  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found`);
 }

@@ -209,11 +209,14 @@ export class Runner {
   ): Promise<Proposed | undefined> {
     const nowMs = this.options.clock.nowMs();
     if (hasDuplicates([...acknowledged, ...refused.map(({ id }) => id), ...extended]))
-      throw invalidArgument('settlement.answers: there are two for one delivery; none of them counts');
+      throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
     const find = (id: number): OpenEvent => {
       const open = this.leases.get(id);
       if (open?.lease?.member === member && !open.isSettling) return open;
-      throw new FlotillaError('DELIVERY_EXPIRED', `delivery ${id} is not with this member any more; it comes again`);
+      throw new FlotillaError(
+        'DELIVERY_EXPIRED',
+        `this consumer no longer holds delivery ${id}; the event will be redelivered`,
+      );
     };
     const settled = acknowledged.map(find);
     const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
@@ -331,7 +334,7 @@ export class Runner {
     this.options.clock.after(LIMITS.abandonedGroupMs, () => {
       if (this.members.size > 0 || this.ending.signal.aborted) return;
       if (this.leases.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
-      else this.stop(new FlotillaError('NOT_READY', 'the group has no members: join it again'));
+      else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
     });
   }
 

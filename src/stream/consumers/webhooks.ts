@@ -44,7 +44,7 @@ export class Webhooks {
   /** Sends an event that is none of the stream; nothing is written down. */
   async try(webhook: Webhook, event: EventJson): Promise<WebhookAttempt> {
     const { webhooks: transport, clock } = this.options;
-    if (transport === undefined) throw new FlotillaError('NOT_READY', 'this node sends nothing for webhooks');
+    if (transport === undefined) throw new FlotillaError('NOT_READY', 'webhook delivery is disabled on this node');
     const request = { webhook, event, source: this.source };
     return (await attemptTo({ transport, clock }, request, 1, new AbortController().signal)).attempt;
   }

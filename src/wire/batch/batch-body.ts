@@ -147,15 +147,15 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   if (cursor.array('it', BODY_COLUMNS) !== BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
   const version = cursor.number('version');
   if (version !== BODY_VERSION)
-    throw malformed(`it has version ${version}, and this is known of version ${BODY_VERSION} only`);
+    throw malformed(`it has version ${version}, but only version ${BODY_VERSION} is supported`);
   const count = cursor.number('count');
   if (count < 1 || count > LIMITS.eventsPerBatch)
-    throw malformed(`it has ${count} events, where 1 to ${LIMITS.eventsPerBatch} may be`);
+    throw malformed(`it has ${count} events; expected 1 to ${LIMITS.eventsPerBatch}`);
   const namespaces = yield* readTexts(cursor, count, 'namespaces');
   const lengths = readLengths(cursor, count);
   const data = cursor.binary('data');
   if (data.byteLength !== offsetOf(lengths, count))
-    throw malformed(`it has ${data.byteLength} bytes of data where the lengths add up to ${offsetOf(lengths, count)}`);
+    throw malformed(`it has ${data.byteLength} bytes of data, but the lengths add up to ${offsetOf(lengths, count)}`);
   const parents = cursor.skipNil() ? undefined : readParents(cursor, count);
   const types = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'types');
   const contentTypes = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'content types');
@@ -258,7 +258,7 @@ function readParents(cursor: BodyCursor, count: number): DataView {
 }
 
 function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Columns['metadata']>> {
-  if (cursor.array('metadata', count) !== count) throw malformed(`metadata is not that of ${count} events`);
+  if (cursor.array('metadata', count) !== count) throw malformed(`metadata does not match the ${count} events`);
   const events: (readonly string[] | undefined)[] = [];
   let texts = 0;
   for (let at = 0; at < count; at++) {

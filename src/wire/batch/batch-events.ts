@@ -28,13 +28,14 @@ export function* openingStoredBatch(batch: StoredBatch): Work<BodyReader> {
   } catch (error) {
     throw damaged(batch, messageOf(error), error);
   }
-  if (reader.count !== count) throw damaged(batch, `its header tells of ${count} events, its body of ${reader.count}`);
+  if (reader.count !== count)
+    throw damaged(batch, `its header specifies ${count} events, but its body has ${reader.count}`);
   if (timestampMs > LATEST_TIMESTAMP_MS) throw damaged(batch, `its time is ${timestampMs}`);
   return reader;
 }
 
 function damaged({ header }: StoredBatch, why: string, cause?: unknown): FlotillaError {
-  return new FlotillaError('DATA_LOSS', `the batch at counter ${header.baseCounter} is damaged: ${why}`, { cause });
+  return new FlotillaError('DATA_LOSS', `the batch at counter ${header.baseCounter} is corrupt: ${why}`, { cause });
 }
 
 /**

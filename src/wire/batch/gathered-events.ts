@@ -103,7 +103,7 @@ export class GatheredEvents {
     if (view.getUint8(0) !== FORMAT) {
       throw new FlotillaError(
         'FOREIGN_NODE',
-        `packed events of format ${view.getUint8(0)} are not known here: use a newer Flotilla`,
+        `packed events of format ${view.getUint8(0)} are not supported: use a newer Flotilla`,
       );
     }
     const count = view.getUint32(4, true);
@@ -118,7 +118,7 @@ export class GatheredEvents {
     const body = openBody(bytes.subarray(bodyAt));
     const known = stamps.every(({ timestampMs }) => timestampMs <= LATEST_TIMESTAMP_MS);
     if (!known || end !== count || body.count !== count || count > LIMITS.eventsPerBatch)
-      throw damaged('its parts do not fit together');
+      throw damaged('its sections are inconsistent');
     return new GatheredEvents(bytes, view, count, stamps, body);
   }
 
@@ -180,7 +180,7 @@ function wholeAt(source: Uint8Array, offset: number): Uint8Array {
   const length = HEADER_BYTES + columns + view.getUint32(20, true);
   if (length > left) throw damaged(`it ends after ${left} of ${length} bytes`);
   const bytes = source.subarray(offset, offset + length);
-  if (view.getUint32(CHECKSUM_OFFSET, true) !== checksumOf(bytes)) throw damaged('its checksum does not fit');
+  if (view.getUint32(CHECKSUM_OFFSET, true) !== checksumOf(bytes)) throw damaged('checksum mismatch');
   return bytes;
 }
 
@@ -189,5 +189,5 @@ function checksumOf(bytes: Uint8Array): number {
 }
 
 function damaged(why: string): FlotillaError {
-  return new FlotillaError('DATA_LOSS', `packed events are damaged: ${why}`);
+  return new FlotillaError('DATA_LOSS', `packed events are corrupt: ${why}`);
 }

@@ -260,22 +260,23 @@ function* checkTexts({ distinct, index }: TextColumn, count: number, what: strin
 }
 
 function* checkOptionalTexts(column: TextColumn, count: number, what: string): Work<void> {
-  if (column.distinct.length === 1 && column.distinct[0] === '') throw malformed(`${what} are a column without any`);
+  if (column.distinct.length === 1 && column.distinct[0] === '')
+    throw malformed(`the column of ${what} is present but empty`);
   yield* checkTexts(column, count, what);
 }
 
 function checkParents(reader: BodyReader): void {
   for (let position = 0; position < reader.count; position++) if (reader.parentOf(position) !== undefined) return;
-  throw malformed('parents are a column without any');
+  throw malformed('the column of parents is present but empty');
 }
 
 function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): Work<void> {
-  if (metadata.every((pairs) => pairs === undefined)) throw malformed('metadata is a column without any');
+  if (metadata.every((pairs) => pairs === undefined)) throw malformed('the metadata column is present but empty');
   for (const [position, pairs = []] of metadata.entries()) {
     if (endsStep(position)) yield;
     for (let at = 2; at < pairs.length; at += 2) {
       if ((pairs[at - 2] ?? '') >= (pairs[at] ?? ''))
-        throw malformed(`metadata of event ${position} is not sorted by key, each once`);
+        throw malformed(`metadata of event ${position} is not sorted by key or has duplicate keys`);
     }
   }
 }

@@ -33,7 +33,7 @@ const MESSAGE_PACK: Codec = {
 
 const TEXT: Codec = {
   encode(value) {
-    if (typeof value !== 'string') throw new TypeError('it is no string');
+    if (typeof value !== 'string') throw new TypeError('it is not a string');
     return Buffer.from(value, 'utf8');
   },
   decode: (data) => utf8.decode(data),
@@ -41,7 +41,7 @@ const TEXT: Codec = {
 
 const BYTES: Codec = {
   encode(value) {
-    if (!(value instanceof Uint8Array)) throw new TypeError('it is no Uint8Array');
+    if (!(value instanceof Uint8Array)) throw new TypeError('it is not a Uint8Array');
     return value;
   },
   decode: (data) => data,

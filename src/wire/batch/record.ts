@@ -148,8 +148,8 @@ export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payloa
  * wrote it.
  */
 export function openRecord(bytes: Uint8Array): LogRecord {
-  const damaged = (what: string): FlotillaError => new FlotillaError('DATA_LOSS', `a log record is damaged: ${what}`);
-  if (bytes.byteLength < RECORD_HEADER_BYTES) throw damaged(`${bytes.byteLength} bytes are less than its envelope`);
+  const damaged = (what: string): FlotillaError => new FlotillaError('DATA_LOSS', `a log record is corrupt: ${what}`);
+  if (bytes.byteLength < RECORD_HEADER_BYTES) throw damaged(`${bytes.byteLength} bytes are too short for its envelope`);
   const view = viewOf(bytes);
   const checksum = view.getUint32(CHECKSUM_OFFSET, true);
   const actual = checksumOf(bytes);
@@ -195,7 +195,7 @@ const TIGHT_SHARE = 7 / 8;
 function newer(what: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
-    `a log record of ${what}, which is not known here, was written by a newer version of Flotilla; upgrade this node`,
+    `a log record of ${what} was written by a newer version of Flotilla; upgrade this node`,
   );
 }
 
@@ -233,7 +233,7 @@ export function partsOf(record: LogRecord): StoredBatch[] {
   for (let offset = 0; offset < record.payload.byteLength; ) {
     const batch = readBatch(record.payload, offset);
     if (batch === undefined)
-      throw new FlotillaError('DATA_LOSS', `record ${record.index} holds something that is no batch at byte ${offset}`);
+      throw new FlotillaError('DATA_LOSS', `record ${record.index} contains an invalid batch at byte ${offset}`);
     batches.push(batch);
     offset += batch.bytes.byteLength;
   }

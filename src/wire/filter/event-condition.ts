@@ -56,8 +56,7 @@ function fieldOf(name: string, field: string): FieldValue | string[] {
   const read = kind === 'metadata' ? ({ metadata }: Event) => metadata?.get(rest) : FIELDS.get(name);
   if (read !== undefined) return read;
   throw invalidArgument(
-    `${field}: the field ${excerpt(name)} is unknown: write ` +
-      `${[...FIELDS.keys()].join(', ')}, metadata.KEY or data.PATH`,
+    `${field}: the field ${excerpt(name)} is unknown: use ${[...FIELDS.keys()].join(', ')}, metadata.KEY or data.PATH`,
   );
 }
 
@@ -90,7 +89,7 @@ function operandOf(name: string, value: string, field: string): Operand {
   if (name !== 'timestamp') return { text, number: quoted === undefined && text !== '' ? Number(text) : Number.NaN };
   const timeMs = ISO_TIME.test(text) ? Date.parse(text) : Number.NaN;
   if (!Number.isNaN(timeMs)) return { text, number: timeMs };
-  throw invalidArgument(`${field}: ${excerpt(text)} is no time: write it as 2026-03-01T12:00:00Z`);
+  throw invalidArgument(`${field}: ${excerpt(text)} is not a valid time; use a form such as 2026-03-01T12:00:00Z`);
 }
 
 /** `sign` is an operator, in lower case. */

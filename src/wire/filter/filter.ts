@@ -37,13 +37,13 @@ export function compileFilter(terms: FilterTerms): Filter {
 function checkCount(terms: FilterTerms): void {
   const { length } = textsOf(terms);
   if (length <= LIMITS.filterTerms) return;
-  throw invalidArgument(`filter: it has ${length} terms, more than the ${LIMITS.filterTerms} that it may have`);
+  throw invalidArgument(`filter: ${length} terms exceed the limit of ${LIMITS.filterTerms}`);
 }
 
 function checkBytes(terms: FilterTerms): void {
   const bytes = textsOf(terms).reduce((sum, text) => sum + Buffer.byteLength(text), 0);
   if (bytes <= LIMITS.filterBytes) return;
-  throw invalidArgument(`filter: it takes ${bytes} bytes, more than the ${LIMITS.filterBytes} that it may take`);
+  throw invalidArgument(`filter: ${bytes} bytes exceed the limit of ${LIMITS.filterBytes}`);
 }
 
 function textsOf({ globs = [], exclude = [], types = [], where = [] }: FilterTerms): string[] {

@@ -14,7 +14,7 @@ export function parsePointInTime(text: string, nowMs: number): number {
   const durationMs = parseQuantity(text, DURATION_UNITS);
   if (durationMs !== undefined && durationMs <= nowMs) return nowMs - durationMs;
   if (/^\d{1,20}$/.test(text)) {
-    const problem = YEAR.test(text) ? `looks like a year; write ${text}-01-01` : timeProblem(Number(text));
+    const problem = YEAR.test(text) ? `looks like a year; use ${text}-01-01` : timeProblem(Number(text));
     if (problem !== undefined) throw new Error(`${quoted} ${problem}`);
     return Number(text);
   }

@@ -13,9 +13,9 @@ export function timeProblem(number: number): string | undefined {
   if (number === 0 || isPlausible(number)) return undefined;
   for (const [unit, perMs] of Object.entries(OTHER_UNITS)) {
     const timeMs = Math.floor(number / perMs);
-    if (isPlausible(timeMs)) return `looks like ${unit}; write milliseconds: ${timeMs}`;
+    if (isPlausible(timeMs)) return `looks like ${unit}; use milliseconds: ${timeMs}`;
   }
-  return 'is no time of an event in milliseconds since 1970';
+  return 'is not a valid event time in Unix milliseconds';
 }
 
 function isPlausible(timeMs: number): boolean {

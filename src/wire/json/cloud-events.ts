@@ -27,15 +27,15 @@ export function newEventFromCloudEvent(text: string, field: string): NewEvent {
   const attributes = new Map<string, string>();
   for (const [name, value] of Object.entries(others)) {
     if (value === null) continue;
-    if (typeof value === 'object') throw invalidArgument(`${field}.${excerpt(name)}: it must be text, not an object`);
+    if (typeof value === 'object') throw invalidArgument(`${field}.${excerpt(name)}: must be text, not an object`);
     attributes.set(name, String(value));
   }
   const contentType = attributes.get('datacontenttype') ?? 'application/json';
   const event = (bytes: Uint8Array): NewEvent => eventOf(attributes, bytes, (name) => `${field}.${name}`);
   const written = valueText(text, 'data');
   if (base64 !== undefined && base64 !== null) {
-    if (written !== undefined) throw invalidArgument(`${field}: data and data_base64 are given; write one of them`);
-    if (typeof base64 !== 'string') throw invalidArgument(`${field}.data_base64: it must be a string`);
+    if (written !== undefined) throw invalidArgument(`${field}: specify either data or data_base64, not both`);
+    if (typeof base64 !== 'string') throw invalidArgument(`${field}.data_base64: must be a string`);
     return event(bytesOfBase64(base64, `${field}.data_base64`));
   }
   if (written === undefined) return event(new Uint8Array());
@@ -43,7 +43,7 @@ export function newEventFromCloudEvent(text: string, field: string): NewEvent {
   // As it was written: numbers keep all their digits.
   if (isJsonType(contentType)) return event(bytesOfText(written, `${field}.data`));
   if (typeof data === 'string') return event(bytesOfText(data, `${field}.data`));
-  throw invalidArgument(`${field}.data: it must be a string, because datacontenttype is not JSON`);
+  throw invalidArgument(`${field}.data: must be a string, because datacontenttype is not JSON`);
 }
 
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
@@ -66,7 +66,7 @@ export function newEventFromHeaders(headers: Headers, data: Uint8Array): NewEven
 function headerText(name: string, value: Headers[string]): string {
   const text = String(value);
   if (/[^ -~]/.test(text))
-    throw invalidArgument(`${name}: write what is not ASCII as UTF-8 with percent signs: %C3%A9`);
+    throw invalidArgument(`${name}: percent-encode non-ASCII characters as UTF-8, such as %C3%A9`);
   try {
     return decodeURIComponent(text);
   } catch (cause) {
@@ -82,20 +82,20 @@ function eventOf(
 ): NewEvent {
   const of = (name: string): string => {
     const value = attributes.get(name);
-    if (value === undefined || value === '') throw invalidArgument(`${place(name)}: a CloudEvent must have it`);
+    if (value === undefined || value === '') throw invalidArgument(`${place(name)}: is required in a CloudEvent`);
     return value;
   };
-  if (of('specversion') !== '1.0') throw invalidArgument(`${place('specversion')}: only 1.0 is known`);
+  if (of('specversion') !== '1.0') throw invalidArgument(`${place('specversion')}: only 1.0 is supported`);
   const time = attributes.get('time');
   if (time !== undefined && !TIME.test(time))
-    throw invalidArgument(`${place('time')}: it must be written as RFC 3339 says: 2026-01-31T12:00:00Z`);
+    throw invalidArgument(`${place('time')}: must be an RFC 3339 time, such as 2026-01-31T12:00:00Z`);
   const metadata = new Map([
     ['ce-id', of('id')],
     ['ce-source', of('source')],
   ]);
   for (const [name, value] of attributes) {
     if (!ATTRIBUTE.test(name))
-      throw invalidArgument(`${place(excerpt(name))}: an attribute's name has a-z and 0-9 only`);
+      throw invalidArgument(`${place(excerpt(name))}: an attribute name may contain only a-z and 0-9`);
     if (KEPT.has(name)) metadata.set(HEADER_PREFIX + name, value);
     else if (!RESERVED.has(name)) metadata.set(name, value);
   }

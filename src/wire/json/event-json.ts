@@ -106,7 +106,7 @@ export function sentEventFromValue(value: unknown, field: string): SentEvent {
 
 function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
   const isDurable = record.get('durable') ?? true;
-  if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: it must be true or false`);
+  if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: must be true or false`);
   record.delete('durable');
   // The stream decides what becomes of an event without a namespace: it may keep dead letters.
   return { event: newEventOf(record, field, ''), isDurable };
@@ -121,10 +121,10 @@ export function exportedEventFromJson(line: string, field: string): { id: EventI
 function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
   for (const key of record.keys()) {
     if (!KEYS.includes(key))
-      throw invalidArgument(`${field}: the key ${excerpt(key)} is unknown: write ${KEYS.join(', ')}`);
+      throw invalidArgument(`${field}: the key ${excerpt(key)} is unknown: use ${KEYS.join(', ')}`);
   }
   const namespace = textOf(record, 'namespace', field) ?? defaultNamespace;
-  if (namespace === undefined) throw invalidArgument(`${field}.namespace: it is missing`);
+  if (namespace === undefined) throw invalidArgument(`${field}.namespace: is missing`);
   return {
     namespace,
     parentId: idOf(record, 'parentId', field),
@@ -146,8 +146,7 @@ export function parseRecord(line: string, field: string): Map<string, unknown> {
   const record = recordOf(value, field);
   // Data is a string here: what it holds, JSON or not, is the producer's own.
   const repeated = repeatedKey(line);
-  if (repeated !== undefined)
-    throw invalidArgument(`${field}: the key ${excerpt(repeated)} is there twice, and only one could count`);
+  if (repeated !== undefined) throw invalidArgument(`${field}: duplicate key ${excerpt(repeated)}`);
   return record;
 }
 
@@ -163,14 +162,14 @@ function idOf(record: ReadonlyMap<string, unknown>, key: string, field: string):
 
 function textOf(record: ReadonlyMap<string, unknown>, key: string, field: string): string | undefined {
   const value = record.get(key);
-  if (value !== undefined && typeof value !== 'string') throw invalidArgument(`${field}.${key}: it must be a string`);
+  if (value !== undefined && typeof value !== 'string') throw invalidArgument(`${field}.${key}: must be a string`);
   return value;
 }
 
 function metadataOf(record: ReadonlyMap<string, unknown>, field: string): ReadonlyMap<string, string> | undefined {
   const value = record.get('metadata');
   if (value === undefined) return undefined;
-  if (!isRecord(value)) throw invalidArgument(`${field}.metadata: it must be an object of strings`);
+  if (!isRecord(value)) throw invalidArgument(`${field}.metadata: must be an object of strings`);
   const metadata = new Map<string, string>();
   for (const [key, text] of Object.entries(value)) {
     if (typeof text !== 'string')
@@ -184,7 +183,7 @@ function dataOf(record: ReadonlyMap<string, unknown>, field: string): Uint8Array
   const text = textOf(record, 'data', field);
   const base64 = textOf(record, 'dataBase64', field);
   if (text !== undefined && base64 !== undefined)
-    throw invalidArgument(`${field}: data and dataBase64 are given; write one of them`);
+    throw invalidArgument(`${field}: specify either data or dataBase64, not both`);
   return base64 === undefined ? bytesOfText(text ?? '', `${field}.data`) : bytesOfBase64(base64, `${field}.dataBase64`);
 }
 
@@ -192,7 +191,7 @@ function dataOf(record: ReadonlyMap<string, unknown>, field: string): Uint8Array
 export function bytesOfBase64(base64: string, field: string): Uint8Array {
   const bytes = Buffer.from(base64, 'base64');
   // Node skips what is not Base64; only what comes out the same was that.
-  if (bytes.toString('base64') !== base64) throw invalidArgument(`${field}: it is not Base64 with its padding`);
+  if (bytes.toString('base64') !== base64) throw invalidArgument(`${field}: is not valid padded Base64`);
   return bytes;
 }
 
@@ -200,7 +199,7 @@ export function bytesOfBase64(base64: string, field: string): Uint8Array {
 export function bytesOfText(text: string, field: string): Uint8Array {
   const bytes = Buffer.from(text, 'utf8');
   if (bytes.toString('utf8') !== text)
-    throw invalidArgument(`${field}: it holds a lone surrogate, which is not Unicode text`);
+    throw invalidArgument(`${field}: contains a lone surrogate, which is not Unicode text`);
   return bytes;
 }
 

@@ -30,7 +30,7 @@ export function frameOf(requests: readonly proto.DeliverRequest[]): proto.Delive
 
 /** The requests of a frame; none is said by node heartbeats. Throws INVALID_ARGUMENT where frames are nested. */
 export function requestsOf(frame: proto.DeliverRequest): proto.DeliverRequest[] {
-  if (frame.more.some(({ more }) => more.length > 0)) throw invalidArgument('more: holds frames of its own');
+  if (frame.more.some(({ more }) => more.length > 0)) throw invalidArgument('more: must not contain nested frames');
   return [frame, ...frame.more].filter(({ message }) => message?.$case !== 'nodeHeartbeat');
 }
 
@@ -73,7 +73,7 @@ export function peerMessageFromProto(request: proto.DeliverRequest): PeerMessage
   if (wire === undefined) throw invalidArgument('message: is of a kind that this version does not know');
   if (wire.$case === 'nodeHeartbeat' || wire.$case === 'clockRequest' || wire.$case === 'clockAnswer')
     throw invalidArgument(`message: ${wire.$case} belongs to no group`);
-  if (wire.$case === 'proof') throw invalidArgument('message: a proof comes first, and once');
+  if (wire.$case === 'proof') throw invalidArgument('message: a proof must be sent first and only once');
   if (wire.$case === 'append') {
     const records = openRecords(wire.value);
     return { group, message: appendFromWire(wire.value, records), records };
@@ -191,7 +191,7 @@ export function clockMessageFromProto({ message }: proto.DeliverRequest): ClockM
   if (message?.$case === 'clockRequest') return { type: 'clock-request', requestId: message.value.requestId };
   if (message?.$case !== 'clockAnswer') return undefined;
   const { requestId, utcMs } = message.value;
-  if (utcMs > LATEST_TIMESTAMP_MS) throw invalidArgument(`clock_answer.utc_ms: ${utcMs} is no time`);
+  if (utcMs > LATEST_TIMESTAMP_MS) throw invalidArgument(`clock_answer.utc_ms: ${utcMs} is not a valid time`);
   return { type: 'clock-answer', requestId, utcMs };
 }
 

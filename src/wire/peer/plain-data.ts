@@ -16,6 +16,6 @@ export function decodePlainData(bytes: Uint8Array): unknown {
   try {
     return deserialize(bytes);
   } catch (cause) {
-    throw invalidArgument('a call that was passed on has data which this node does not read', { cause });
+    throw invalidArgument('a forwarded call contains data that this node cannot decode', { cause });
   }
 }

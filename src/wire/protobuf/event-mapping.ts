@@ -119,7 +119,7 @@ export function stampFromProto(message: proto.ProducerStamp | undefined): Produc
 }
 
 const MISSING = {
-  producerId: 'producer.producer_id: is missing; make up a random number of 53 bits, or take that of OpenProducer',
-  epoch: 'producer.epoch: is missing; write 1, or take that of OpenProducer',
-  sequence: 'producer.sequence: is missing; number the batches from 1 on, or from the one behind last_sequence',
+  producerId: 'producer.producer_id: is missing; use a random 53-bit number or the id from OpenProducer',
+  epoch: 'producer.epoch: is missing; use 1 or the epoch from OpenProducer',
+  sequence: 'producer.sequence: is missing; number batches from 1, or from last_sequence + 1',
 } as const;

@@ -29,13 +29,11 @@ export interface RepeatedMax {
 /** What a batch may have; everything else that repeats is bounded by the number of fields in a message. */
 const EVENTS: RepeatedMax = {
   count: LIMITS.eventsPerBatch,
-  refusal: `events: there are more than the ${LIMITS.eventsPerBatch} that one batch may have`,
+  refusal: `events: exceeds the limit of ${LIMITS.eventsPerBatch} events per batch`,
 };
 const METADATA: RepeatedMax = {
   count: LIMITS.metadataPairsPerBatch,
-  refusal:
-    `events: they have more than the ${LIMITS.metadataPairsPerBatch} pairs of metadata ` +
-    'that one batch may have together',
+  refusal: `events: exceeds the limit of ${LIMITS.metadataPairsPerBatch} metadata pairs per batch`,
 };
 const REPEATED_MAX: Readonly<Record<string, RepeatedMax>> = {
   'flotilla.v1.AppendRequest.events': EVENTS,

@@ -94,7 +94,7 @@ class Scan {
         this.skip(4, number);
         return;
       default:
-        throw malformedMessage(`field ${number} has the wire type ${type}, which is none`);
+        throw malformedMessage(`field ${number} has the invalid wire type ${type}`);
     }
   }
 
@@ -121,14 +121,12 @@ class Scan {
 
   private leaveGroup(number: number): void {
     const outer = this.level.group === number ? this.outer.pop() : undefined;
-    if (outer === undefined)
-      throw malformedMessage(`the end of a group, field ${number}, stands where no such group began`);
+    if (outer === undefined) throw malformedMessage(`unmatched end-group tag in field ${number}`);
     this.level = outer;
   }
 
   private skip(bytes: number, number: number): void {
-    if (bytes > this.level.end - this.at)
-      throw malformedMessage(`field ${number} is longer than the message that it is in`);
+    if (bytes > this.level.end - this.at) throw malformedMessage(`field ${number} extends past the end of its message`);
     this.at += bytes;
   }
 
@@ -168,6 +166,6 @@ class Scan {
     for (let at = start; at < this.at; at++) value |= BigInt((this.bytes[at] ?? 0) & 0x7f) << BigInt(7 * (at - start));
     const number = field.signed ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
     if (number >= Number.MIN_SAFE_INTEGER && (number <= Number.MAX_SAFE_INTEGER || field.saturates)) return;
-    throw invalidArgument(`${field.name}: ${number} is outside of what numbers may be here, ±(2^53 - 1)`);
+    throw invalidArgument(`${field.name}: ${number} is outside the supported range of ±(2^53 - 1)`);
   }
 }

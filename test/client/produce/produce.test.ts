@@ -315,17 +315,17 @@ test('bad events are refused at once, with the field', async () => {
     append(events: unknown): Promise<unknown>;
   };
   for (const input of [undefined, null, 'text'])
-    await assert.rejects(untyped.produce(input), refused(/^event: it must be an object/));
+    await assert.rejects(untyped.produce(input), refused(/^event: must be an object/));
   await assert.rejects(
     untyped.produce({ namespace: '/a', metadata: null }),
-    refused(/^event\.metadata: it must be an object/),
+    refused(/^event\.metadata: must be an object/),
   );
   await assert.rejects(
     untyped.produce({ namespace: '/a', parentId: 4 }),
-    refused(/^event\.parentId: it must be a string/),
+    refused(/^event\.parentId: must be a string/),
   );
-  await assert.rejects(untyped.append(undefined), refused(/^events: they must be an array/));
-  await assert.rejects(untyped.append([{ namespace: '/a' }, undefined]), refused(/^events\[1\]: it must be an object/));
+  await assert.rejects(untyped.append(undefined), refused(/^events: must be an array/));
+  await assert.rejects(untyped.append([{ namespace: '/a' }, undefined]), refused(/^events\[1\]: must be an object/));
   await assert.rejects(
     client.produce({ namespace: '/a', data: new Uint8Array(LIMITS.eventDataBytesMax + 1) }),
     code('MESSAGE_TOO_LARGE'),

@@ -246,7 +246,7 @@ test('what is no time, no count or no id is refused by the name of the option, b
     [{ until: -1 }, /^until: -1/],
     [{ until: Number.POSITIVE_INFINITY }, /^until: Infinity/],
     [{ since: 1e16 }, /^since: /],
-    [{ since: 1_795_856_605 }, /^since: 1795856605 looks like seconds; write milliseconds: 1795856605000/],
+    [{ since: 1_795_856_605 }, /^since: 1795856605 looks like seconds; use milliseconds: 1795856605000/],
     [{ last: 1.5 }, /^last: 1.5/],
     [{ startAt: '7654' }, /^startAt: /],
     [{ endBefore: '.4' }, /^endBefore: /],

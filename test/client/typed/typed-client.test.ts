@@ -41,15 +41,15 @@ test('what is not defined is not appended', async () => {
   const { nodes, log } = await cluster(1);
   const typed = clientOf(nodes).typed(shop);
   const cases: readonly (readonly [unknown, RegExp])[] = [
-    [undefined, /^events\[0\]: it must be an object/],
-    [{ namespace: 5 }, /^events\[0\]\.namespace: it must be a string/],
+    [undefined, /^events\[0\]: must be an object/],
+    [{ namespace: 5 }, /^events\[0\]\.namespace: must be a string/],
     [
       { namespace: '/orders/7' },
-      /^events\[0\]\.namespace: "\/orders\/7" has the form of none of \/orders\/\{id\}\/placed, /,
+      /^events\[0\]\.namespace: "\/orders\/7" does not match any of \/orders\/\{id\}\/placed, /,
     ],
-    [{ namespace: '/orders/7/8/placed' }, /has the form of none of/],
-    [{ namespace: '/orders//placed' }, /has the form of none of/],
-    [{ namespace: '/orders/.7/placed' }, /has the form of none of/],
+    [{ namespace: '/orders/7/8/placed' }, /does not match any of/],
+    [{ namespace: '/orders//placed' }, /does not match any of/],
+    [{ namespace: '/orders/.7/placed' }, /does not match any of/],
     [{ namespace: '/orders/7/paid', data: { by: 'cheque' } }, /^events\[0\]\.data: by: /],
     [{ namespace: '/orders/7/paid' }, /^events\[0\]\.data: /],
     [{ namespace: '/orders/7/paid', data: new Map() }, /^events\[0\]\.data: it can't be written as application\/json/],
@@ -81,11 +81,11 @@ test('definitions that leave open what an event is are refused', () => {
   const any = v.any();
   const cases: readonly (readonly [unknown, RegExp])[] = [
     [null, /^schemas: /],
-    [{ '/a': 5 }, /^\/a: it needs a schema/],
-    [{ '/a/{id}': any, '/{name}/b': any }, /^\/a\/\{id\} and \/\{name\}\/b may be the same namespace/],
-    [{ '/a/{id}/{id}': any }, /a parameter stands in it twice/],
-    [{ '/a/x{id}': any }, /stands alone between slashes/],
-    [{ '/a/*': any }, /stands alone between slashes/],
+    [{ '/a': 5 }, /^\/a: the schema must implement Standard Schema/],
+    [{ '/a/{id}': any, '/{name}/b': any }, /^\/a\/\{id\} and \/\{name\}\/b can match the same namespace/],
+    [{ '/a/{id}/{id}': any }, /a parameter appears twice/],
+    [{ '/a/x{id}': any }, /fills a whole path component/],
+    [{ '/a/*': any }, /fills a whole path component/],
   ];
   for (const [schemas, message] of cases)
     assert.throws(() => defineEvents(schemas as never), refusal('INVALID_ARGUMENT', message));

@@ -79,7 +79,7 @@ function badAppends(): BadRequest[] {
   });
   return [
     of('no events', [], /^events: /),
-    of('65,537 events', new Array<proto.NewEvent>(65_537).fill(event), /^events: there are more than the 65536 /),
+    of('65,537 events', new Array<proto.NewEvent>(65_537).fill(event), /^events: exceeds the limit of 65536 /),
     ...Object.entries(BAD_NAMESPACES).map(([name, namespace]) =>
       of(name, [event, { ...event, namespace }], /^events\[1\]\.namespace: /),
     ),
@@ -167,8 +167,8 @@ function badReads(): BadRequest[] {
     of('with a negative limit', { limit: -1 }, /^limit: -1 /),
     of('with an unknown consistency', { consistency: 99 as proto.Consistency }, /^consistency: 99 /),
     of('by a bad name of a channel', { channel: 'a/b' }, /^channel: /),
-    of('by a channel and a glob', { channel: 'orders', glob: '/a' }, /^channel: .*leave out the glob/),
-    of('by an unknown channel', { channel: 'orders' }, /no channel "orders"/, NOT_FOUND),
+    of('by a channel and a glob', { channel: 'orders', glob: '/a' }, /^channel: cannot be combined with a glob/),
+    of('by an unknown channel', { channel: 'orders' }, /channel "orders" not found/, NOT_FOUND),
     of('of an unknown stream', { stream: 'nosuch' }, /nosuch/, NOT_FOUND),
     ...badTraces(),
     {
@@ -196,20 +196,20 @@ function badChannels(): BadRequest[] {
     create(
       'with too many terms',
       { filter: { ...filter, types: new Array<string>(33).fill('t') } },
-      /^filter: it has 33 terms/,
+      /^filter: 33 terms exceed/,
     ),
     {
       name: 'an unknown channel is asked for',
       method: 'ChannelService/GetChannel',
       bytes: encode(proto.GetChannelRequest, { stream: '', name: 'orders' }),
-      says: /no channel "orders"/,
+      says: /channel "orders" not found/,
       ...NOT_FOUND,
     },
     {
       name: 'an unknown channel is deleted',
       method: 'ChannelService/DeleteChannel',
       bytes: encode(proto.DeleteChannelRequest, { stream: '', name: 'orders' }),
-      says: /no channel "orders"/,
+      says: /channel "orders" not found/,
       ...NOT_FOUND,
     },
   ];
@@ -267,7 +267,7 @@ function badGroups(): BadRequest[] {
       name: 'an unknown group is changed',
       method: 'GroupService/SetGroup',
       bytes: encode(proto.SetGroupRequest, { stream: '', name: 'billing', settings: undefined }),
-      says: /no group "billing"/,
+      says: /group "billing" not found/,
       ...NOT_FOUND,
     },
     {
@@ -287,12 +287,12 @@ function badGroups(): BadRequest[] {
     list('with a bad glob', { globs: ['/a', '/foo**'] }, /^globs\[1\]: /),
     list('with a negative limit', { limit: -1 }, /^limit: -1 /),
     list('behind a copy that is none', { afterCopyId: '7654' }, /^after_copy_id: /),
-    { ...list('of an unknown group', {}, /no group "billing"/), ...NOT_FOUND },
+    { ...list('of an unknown group', {}, /group "billing" not found/), ...NOT_FOUND },
     ...(['ReplayParked', 'DropParked'] as const).map((method) => ({
       name: `${method} of an unknown group`,
       method: `GroupService/${method}`,
       bytes: encode(proto[`${method}Request`], parked),
-      says: /no group "billing"/,
+      says: /group "billing" not found/,
       ...NOT_FOUND,
     })),
   ];
@@ -325,7 +325,7 @@ function badBytes(): BadRequest[] {
     {
       name: 'an event with the lone end of a group',
       bytes: bytesOf(0x12, 4, 0x0a, 1, 0x61, 0x0c),
-      says: /well-formed.*end of a group/,
+      says: /well-formed.*unmatched end-group tag/,
     },
     {
       name: 'an event with a field that ends behind it',
@@ -358,7 +358,7 @@ function badBytes(): BadRequest[] {
       bytes: appendRequest({ events: [newEvent({ namespace: '/bad', data: new Uint8Array(24 * 1024 * 1024) })] }),
       status: 'RESOURCE_EXHAUSTED',
       code: 'MESSAGE_TOO_LARGE',
-      says: /^the message of \d+ bytes is larger than the 20971520 /,
+      says: /^the message of \d+ bytes is larger than this node's limit of 20971520\b/,
     },
     {
       name: 'an unknown method',

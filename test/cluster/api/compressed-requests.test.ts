@@ -26,7 +26,7 @@ test(
     const session = connect(`http://${node.address}`);
     const refused = {
       status: '3',
-      message: `events: there are more than the ${LIMITS.eventsPerBatch} that one batch may have`,
+      message: `events: exceeds the limit of ${LIMITS.eventsPerBatch} events per batch`,
     };
     for (const count of [3_000_000, 9_900_000])
       assert.deepEqual(await append(session, gzipSync(emptyEvents(count)), true), refused);

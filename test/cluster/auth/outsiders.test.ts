@@ -56,7 +56,7 @@ for (const isSecure of [false, true])
         after.map(({ nodes }) => nodes.map(({ actorId: actor }) => actor).sort()),
         before.map(({ nodes }) => nodes.map(({ actorId: actor }) => actor).sort()),
       );
-      assert.ok(!cluster.logs().includes('asks the others to be taken in anew'), 'nobody set data aside');
+      assert.ok(!cluster.logs().includes('quarantining it and rejoining the cluster'), 'nobody set data aside');
       producers.verify(await cluster.equalDumps());
     }),
   );

@@ -71,7 +71,10 @@ test('rate limits of a node and of API keys', async (context) => {
         assert.equal(code, 'TOO_MANY_REQUESTS');
         assert.match(
           message,
-          /^API key ann may do no more than read=3\/h at this node; nothing was done: try again in 1[12]\d\d\.\d s$/,
+          new RegExp(
+            '^API key ann exceeded the rate limit read=3/h on this node; ' +
+              'nothing was done: try again in 1[12]\\d\\d\\.\\d s$',
+          ),
         );
         return retryAfterMs > 1_100_000 && retryAfterMs <= 1_200_000;
       });
@@ -94,12 +97,15 @@ test('rate limits of a node and of API keys', async (context) => {
       const refused = await append();
       assert.equal(refused.status, 429);
       assert.ok(Number(refused.after) > 0 && Number(refused.after) <= 30, refused.after);
-      assert.match(refused.text, /"code":"TOO_MANY_REQUESTS","detail":"API key shop may do no more than append=2\/m/);
+      assert.match(
+        refused.text,
+        /"code":"TOO_MANY_REQUESTS","detail":"API key shop exceeded the rate limit append=2\/m/,
+      );
       for (let read = 0; read < 5; read++) assert.equal((await call(shop, 'GET', EVENTS)).status, 200);
       const bulk = client({ apiKey: await keyWith('bulk', 'append=1000/s') });
       await bulk.append(events(140));
       await assert.rejects(bulk.append(events(20)), {
-        message: /all callers together may do no more than append=200\/h:global/,
+        message: /all callers together exceeded the rate limit append=200\/h:global/,
       });
     },
   );

@@ -57,8 +57,8 @@ test('a cluster with a key', async (context) => {
     await assert.rejects(client({}).produce({ namespace: '/x', data: '' }), { code: 'UNAUTHENTICATED' });
     await assert.rejects(client({ apiKey: 'flotilla-api-key-x' }).get('1.1'), { code: 'UNAUTHENTICATED' });
     for (const [options, message] of [
-      [{}, /as a cluster with a key does/],
-      [{ ca: cluster.newKey('other.key').ca }, /has a certificate of another authority/],
+      [{}, /the cluster may require TLS/],
+      [{ ca: cluster.newKey('other.key').ca }, /has a certificate that the given CA did not sign/],
     ] as const)
       await assert.rejects(cluster.client({ timeoutMs: 2_000, ...options }).produce({ namespace: '/x', data: '' }), {
         code: 'UNREACHABLE',
@@ -89,7 +89,7 @@ test('a cluster with a key', async (context) => {
     await assert.rejects(shop.produce({ namespace: '/people/bob', data: '' }), { code: 'PERMISSION_DENIED' });
     await assert.rejects(namespacesRead(shop), { code: 'PERMISSION_DENIED' });
     await assert.rejects(admin.access.createKey('other', [permission(['append'], { namespaces: ['/a', '[b'] })]), {
-      message: /^permissions\[0\]\.namespaces\[1\]: the glob "\[b" is wrong/,
+      message: /^permissions\[0\]\.namespaces\[1\]: the glob "\[b" is invalid/,
     });
     await assert.rejects(shop.access.createKey('other', [permission(['admin'])]), { code: 'PERMISSION_DENIED' });
   });

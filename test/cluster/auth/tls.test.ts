@@ -82,7 +82,7 @@ test(
       };
       assert.match(await call('Append', { events: [{ namespace: '/buf' }] }), /"firstId"/);
       assert.match(await call('Read', {}), /"namespace":\s*"\/buf"/);
-      assert.match(await call('Read', {}, 'wrong'), /no such API key/);
+      assert.match(await call('Read', {}, 'wrong'), /the API key is unknown/);
     });
   }),
 );

@@ -119,7 +119,7 @@ test('users and tokens', async (context) => {
     await assert.rejects(eve.changePassword('wrong', other), { code: 'UNAUTHENTICATED' });
     await assert.rejects(eve.changePassword(PASSWORD, 'short'), { message: /^new_password: .*8 to 256/ });
     await assert.rejects(client({ identity }).access.changePassword(PASSWORD, other), {
-      message: /^user: .*say whose/,
+      message: /^user: is required/,
     });
     await eve.changePassword(PASSWORD, other);
     await everywhere(token, false);
@@ -149,9 +149,12 @@ test('users and tokens', async (context) => {
     const [, token = ''] = /^0 (\S+)\n$/.exec(made) ?? [];
     assert.match(await run('', 'consume', '--ca', file, '--token', token), /^0 .*Namespace: \/orders\/1$/ms);
     const changed = await run(`${PASSWORD}\nmy own password\n`, 'user', 'password', '--user', 'cli', '--ca', file);
-    assert.equal(changed, '0 You have another password\n');
+    assert.equal(changed, '0 Changed your password\n');
     assert.match(await run(`${PASSWORD}\n`, 'token', 'create', '--user', 'cli', '--ca', file), /^1 .*UNAUTHENTICATED/);
-    assert.match(await run(`${PASSWORD}\n`, 'user', 'password', 'cli', ...holder), /^0 User cli has/);
+    assert.match(
+      await run(`${PASSWORD}\n`, 'user', 'password', 'cli', ...holder),
+      /^0 Changed the password of user cli/,
+    );
     assert.match(await run('', 'user', 'delete', 'cli', ...holder), /^0 /);
     assert.match(await run('', 'consume', '--ca', file, '--token', token), /^1 .*UNAUTHENTICATED/s);
   });

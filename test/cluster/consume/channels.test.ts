@@ -30,7 +30,7 @@ test(
     assert.deepEqual(await client.channel('big-orders').create(filter), created, 'it is there');
     await assert.rejects(client.channel('big-orders').create({ glob: '/other' }), {
       code: 'ALREADY_EXISTS',
-      message: /channel "Big-Orders" is there with another filter/,
+      message: /channel "Big-Orders" already exists with a different filter/,
     });
     assert.deepEqual(await client.channels(), [created]);
 
@@ -159,6 +159,6 @@ test(
     assert.deepEqual([other.code, /ALREADY_EXISTS/.test(other.stderr)], [1, true], other.stderr);
     assert.equal(await run('channel', 'delete', 'orders'), 'Deleted channel orders\n');
     const gone = await flotilla(['-H', cluster.node(1).address, 'consume', '--channel', 'orders']);
-    assert.match(gone.stderr, /^error: the stream has no channel "orders" \(NOT_FOUND\)\n$/);
+    assert.match(gone.stderr, /^error: channel "orders" not found \(NOT_FOUND\)\n$/);
   }),
 );

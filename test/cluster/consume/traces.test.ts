@@ -113,7 +113,7 @@ test(
 
     const some = await run('trace', '1.1', '--limit', '2');
     assert.deepEqual([some.code, some.stdout.split('\n').length], [0, 3]);
-    assert.match(some.stderr, /^warning: there is more than these 2 events/);
+    assert.match(some.stderr, /^warning: the trace was truncated after 2 events/);
     const none = await run('trace', '99.1');
     assert.deepEqual([none.code, none.stdout], [1, '']);
     assert.match(none.stderr, /^error: id: the stream has no event 0+9900001 \(NOT_FOUND\)\n$/);

@@ -265,13 +265,16 @@ test(
     );
     assert.match(await run('pause', 'shop'), /^state +paused: somebody has paused it$/m);
     const failed = await command('test', 'shop');
-    assert.deepEqual([failed.code, failed.stderr], [1, 'error: the target of webhook shop did not take it\n']);
+    assert.deepEqual(
+      [failed.code, failed.stderr],
+      [1, 'error: the target of webhook shop did not accept the test event\n'],
+    );
     assert.match(await run('list'), /^WEBHOOK +STATE +LAG +DELIVERED +PARKED +URL\nshop +paused +1 +2 +0 +http/);
 
     const taken = await command('create', 'shop', receiver.url);
-    assert.match(taken.stderr, /there is a webhook or a consumer group "shop".* \(ALREADY_EXISTS\)/);
+    assert.match(taken.stderr, /a webhook or consumer group "shop" already exists.* \(ALREADY_EXISTS\)/);
     const wrong = await command('create', 'other', 'ftp://127.0.0.1:1');
-    assert.match(wrong.stderr, /^error: url: it must be an http or https URL/);
+    assert.match(wrong.stderr, /^error: url: must be an http or https URL/);
     // Its events are not for others, and its settings are its own.
     await assert.rejects(client.group('shop').deliveries().next(), {
       code: 'INVALID_ARGUMENT',

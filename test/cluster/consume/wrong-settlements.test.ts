@@ -87,7 +87,7 @@ test(
       assert.equal(heard.at(-1), 'credit: 5000 is more than 1000');
       // Each is answered when it is settled.
       const [twice = '', done, elsewhere = ''] = heard.slice(0, -1).sort();
-      assert.match(twice, /^1 settlement\.answers: there are two for one delivery/);
+      assert.match(twice, /^1 settlement\.answers: duplicate answers for one delivery/);
       assert.equal(done, `${LARGEST} settled`);
       assert.match(elsewhere, /^2 settlement\.append\.stream: .*"another"/);
       const { acknowledged, parked } = await client.group(group).info();

@@ -85,7 +85,7 @@ test(
     rmSync(join(databaseOf(cluster, one, 'open'), 'CURRENT'));
     one.start();
     await whole(cluster, client, one, 300);
-    assert.ok(wrote(one, 'asks the others to be taken in anew'));
+    assert.ok(wrote(one, 'quarantining it and rejoining the cluster'));
     assert.deepEqual(
       readdirSync(folderOf(cluster, one)).filter((name) => name.startsWith('damaged-')),
       ['damaged-1'],
@@ -98,8 +98,8 @@ test(
     flipInTheMiddle(recordsFile(databaseOf(cluster, two, 'sealed')));
     two.start();
     await whole(cluster, client, two, 300);
-    await until('the segment was rebuilt', () => wrote(two, 'a damaged segment was rebuilt'));
-    assert.ok(!wrote(two, 'asks the others'));
+    await until('the segment was rebuilt', () => wrote(two, 'a corrupt segment was rebuilt'));
+    assert.ok(!wrote(two, 'rejoining the cluster'));
 
     // The whole folder, as it was before that start, which the others have seen.
     await produce(client, 20);
@@ -107,7 +107,7 @@ test(
     rmSync(folderOf(cluster, two), { recursive: true });
     cpSync(yesterday, folderOf(cluster, two), { recursive: true });
     two.start();
-    await until('node 2 begins anew', () => wrote(two, 'asks the others'));
+    await until('node 2 begins anew', () => wrote(two, 'rejoining the cluster'));
     await whole(cluster, client, two, 320);
   }),
 );
@@ -132,7 +132,7 @@ test(
     truncateSync(journal, 1000);
 
     await cluster.start();
-    assert.match(readFileSync(node.logPath, 'utf8'), /journal is missing or damaged from byte/);
+    assert.match(readFileSync(node.logPath, 'utf8'), /journal is missing or corrupt from byte/);
     const connection = node.connect();
     context.after(() => connection.close());
     for (const stream of streams)
@@ -164,7 +164,7 @@ test(
     );
     await until('the node has its replicas', () => node.storedGroups().length === 5);
     const readiness = async (): Promise<string> => (await node.http('/readyz'))?.text ?? '';
-    const named = /damaged-1: [^:]* no majority answers: logs \(group 2\), pair-b \(group 5\)\./;
+    const named = /damaged-1: [^:]* no reachable majority: logs \(group 2\), pair-b \(group 5\)\./;
     for (let time = 0; time < 2; time++) {
       await node.kill('SIGKILL');
       rmSync(join(folderOf(cluster, node), 'groups', '1', 'hard-state'));
@@ -189,9 +189,7 @@ test(
     assert.equal((await run(['export', '--stream', 'rescued'])).trimEnd().split('\n').length, 3);
 
     for (const name of ['logs', 'pair-b']) await cluster.client().deleteStream(name);
-    await until('both folders may go', async () =>
-      /damaged-1 takes disk.*damaged-2 takes disk/.test(await readiness()),
-    );
+    await until('both folders may go', async () => /damaged-1 uses disk.*damaged-2 uses disk/.test(await readiness()));
     for (const name of ['damaged-1', 'damaged-2']) rmSync(join(folderOf(cluster, node), name), { recursive: true });
     await until('the warnings end', async () => (await readiness()).trim() === '{"ready":true,"reasons":[]}');
   }),
@@ -222,7 +220,7 @@ test(
     flipInTheMiddle(recordsFile(databaseOf(cluster, node, 'sealed', 2)));
     await cluster.start();
     await until('the node has all events again', async () => (await eventsOn(node)) === 300);
-    await until('it says so', () => readFileSync(node.logPath, 'utf8').includes('a damaged segment was rebuilt'));
+    await until('it says so', () => readFileSync(node.logPath, 'utf8').includes('a corrupt segment was rebuilt'));
 
     const before = await storedBytes();
     assert.equal((await cluster.command(node, ['stream', 'set', '--stream', 'orders', '--max-events', '10'])).code, 0);

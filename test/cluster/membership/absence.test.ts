@@ -65,7 +65,7 @@ test(
     assert.deepEqual(await client.balanceStreams(), moves);
     await hasItsShare(cluster, client);
     const even = await cluster.command(gone, ['cluster', 'balance']);
-    assert.equal(even.stdout, 'nothing to move: each member has its share\n', even.stderr);
+    assert.equal(even.stdout, 'nothing to move: the cluster is balanced\n', even.stderr);
   }),
 );
 
@@ -83,7 +83,7 @@ test(
 
     const { code, stdout, stderr } = await drain(cluster, drained);
     assert.deepEqual([code, stdout], [0, `actor ${drained.actor} is drained\n`], stderr);
-    assert.match(stderr, /it goes on leading what no other member can: alone\n/);
+    assert.match(stderr, /it still leads these streams, because no other member can: alone\n/);
     const row = await drained.status();
     assert.deepEqual([row?.ledStreams, row?.drained], [1, true]);
     assert.match((await cluster.command(drained, ['cluster', 'status'])).stdout, / yes +drained\n/);
@@ -96,7 +96,7 @@ test(
     assert.equal(refused.code, 1);
     assert.match(
       refused.stderr,
-      /error: without actor \d nobody could lead: .*Nothing was changed \(QUORUM_AT_RISK\)\n$/,
+      /error: without actor \d no member could lead: .*Nothing was changed \(QUORUM_AT_RISK\)\n$/,
     );
     assert.match((await cluster.command(third, ['cluster', 'transfer', String(second.actor)])).stderr, /is drained/);
     assert.equal((await drain(cluster, second, '--end')).stdout, `actor ${second.actor} may lead again\n`);

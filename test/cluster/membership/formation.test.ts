@@ -110,7 +110,7 @@ test(
     assert.equal(alone.code, 1);
     assert.match(
       alone.stderr,
-      /^error: the actors 1 are no majority against the 2 [^\n]*Nothing was changed \(QUORUM_AT_RISK\)\n$/,
+      /^error: actors 1 do not outnumber the 2 [^\n]*Nothing was changed \(QUORUM_AT_RISK\)\n$/,
     );
     two.start();
     await waitsFor(one, [three]);
@@ -122,7 +122,7 @@ test(
     const other = await form(one, '127.0.0.1:1');
     assert.match(
       other.stderr,
-      new RegExp(`127.0.0.1:1 is not waited for; nothing was changed: waited for is ${three.address} \\(INVALID`),
+      new RegExp(`not waiting for 127.0.0.1:1; nothing was changed. Waiting for ${three.address} \\(INVALID`),
     );
     const formed = await form(one, three.address);
     assert.deepEqual([formed.code, formed.stdout], [0, 'the cluster has formed; voters: 1, 2\n'], formed.stderr);
@@ -130,7 +130,7 @@ test(
     const again = await form(two, three.address);
     assert.match(
       again.stderr,
-      /^error: the cluster has formed already; nothing was changed[^\n]*\(INVALID_ARGUMENT\)\n$/,
+      /^error: the cluster has already formed; nothing was changed[^\n]*\(INVALID_ARGUMENT\)\n$/,
     );
     three.start();
     await until('node 3 votes', async () =>

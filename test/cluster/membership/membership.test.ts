@@ -105,9 +105,9 @@ test(
     assert.equal(refused.code, 1, refused.stderr);
     assert.match(
       refused.stderr,
-      /^error: [^\n]*without actor 2 the cluster could not go on[^\n]*3 can't be reached[^\n]*\(QUORUM_AT_RISK\)\n$/,
+      /^error: [^\n]*removing actor 2 would leave no majority[^\n]*3 can't be reached[^\n]*\(QUORUM_AT_RISK\)\n$/,
     );
-    assert.match((await remove(cluster, one, 9)).stderr, /^error: actor 9 is no member \(INVALID_ARGUMENT\)\n$/);
+    assert.match((await remove(cluster, one, 9)).stderr, /^error: actor 9 is not a member \(INVALID_ARGUMENT\)\n$/);
 
     const removed = await remove(cluster, two, 3);
     assert.deepEqual([removed.code, removed.stdout], [0, 'actor 3 is removed; voters: 1, 2\n'], removed.stderr);
@@ -253,10 +253,10 @@ test(
     const [target] = await cluster.followers();
     assert.ok(target !== undefined);
     const { code, stdout, stderr } = await cluster.command(target, ['cluster', 'transfer', String(target.actor)]);
-    assert.deepEqual([code, stdout], [0, `actor ${target.actor} leads\n`], stderr);
+    assert.deepEqual([code, stdout], [0, `actor ${target.actor} is the leader\n`], stderr);
     assert.equal(await cluster.leader(), target);
     const refused = await cluster.command(target, ['cluster', 'transfer', '9']);
-    assert.match(refused.stderr, /^error: actor_id: actor 9 is no voter of this cluster \(INVALID_ARGUMENT\)\n$/);
+    assert.match(refused.stderr, /^error: actor_id: actor 9 is not a voter of this cluster \(INVALID_ARGUMENT\)\n$/);
   }),
 );
 

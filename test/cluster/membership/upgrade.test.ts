@@ -54,7 +54,7 @@ test(
     assert.match(
       one.lastLogLines(),
       new RegExp(
-        `version ${NEWER} is active in this cluster, and this program speaks up to ${TODAY}: start this node ` +
+        `version ${NEWER} is active in this cluster, but this node supports only up to ${TODAY}: start this node ` +
           'with a newer version',
       ),
     );

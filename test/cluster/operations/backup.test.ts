@@ -41,7 +41,7 @@ test(
     const before = (await cluster.equalDumps()).slice(0, second.lastCounter);
     const verified = await flotilla(['restore', backup, '--verify-only']);
     assert.equal(verified.code, 0, verified.stderr);
-    assert.match(verified.stdout, new RegExp(`is whole: events 1 to ${second.lastCounter},`));
+    assert.match(verified.stdout, new RegExp(`is valid: events 1 to ${second.lastCounter},`));
 
     const [one, two, three] = cluster.nodes;
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
@@ -51,7 +51,7 @@ test(
     assert.equal(restored.code, 0, restored.stderr);
     const again = await flotilla(['restore', backup, '-d', cluster.dataDir, '-A', '1']);
     assert.deepEqual([again.code, again.stdout], [1, '']);
-    assert.match(again.stderr, /^error: [^\n]*node-1 is there already[^\n]*\(INVALID_ARGUMENT\)\n$/);
+    assert.match(again.stderr, /^error: [^\n]*node-1 already exists[^\n]*\(INVALID_ARGUMENT\)\n$/);
 
     one.peers = [two.address];
     one.start();

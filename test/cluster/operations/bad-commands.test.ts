@@ -140,7 +140,7 @@ test(
         'no peers, and an actor that the directory lacks': {
           args: ['-d', dataDir, ...port, '--actor-id', '9'],
           code: 1,
-          says: /holds the data of actors 1, 2 and none of actor 9/,
+          says: /holds the data of actors 1, 2 but not of actor 9/,
         },
         'a data directory that is a file': { args: ['-d', join(folder, 'file'), ...port], code: 1, says: /file/ },
         'a member whose data was lost': {

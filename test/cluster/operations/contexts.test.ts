@@ -49,7 +49,10 @@ contexts:
     assert.match(await run('consume', { FLOTILLA_CLIENT_CONTEXT: 'nobody' }), /^1 error: .*UNAUTHENTICATED/);
     assert.match(
       await run('consume --context home'),
-      /^2 error: option '--context <name>': \/.*config\.yaml has no context "home"; there are work, nobody\n$/,
+      new RegExp(
+        '^2 error: option \'--context <name>\': /.*config\\.yaml has no context "home"; ' +
+          'available contexts: work, nobody\\n$',
+      ),
     );
   });
 
@@ -65,8 +68,11 @@ contexts:
 
   await context.test('they are listed without secrets, and another one is taken into use', async () => {
     assert.match(await run('context list'), /^0 .*NAME.*\n\* {2}work .*orders\n {3}nobody .*default\n$/);
-    assert.match(await run('context use home'), /^1 error: .* has no context "home"; there are work, nobody\n$/);
-    assert.equal(await run('context use nobody'), '0 Commands call nobody from now on\n');
+    assert.match(
+      await run('context use home'),
+      /^1 error: .* has no context "home"; available contexts: work, nobody\n$/,
+    );
+    assert.equal(await run('context use nobody'), '0 Switched to context nobody\n');
     assert.match(await run('consume'), /^1 error: .*UNAUTHENTICATED/);
     assert.match(readFileSync(file, 'utf8'), /^# The cluster at work\.\ncurrent-context: nobody\n.* # All of it\.\n/s);
     assert.equal(statSync(file).mode & 0o777, 0o600);
@@ -77,7 +83,7 @@ contexts:
     chmodSync(file, 0o644);
     assert.match(
       await run('consume'),
-      /^0 .*\nwarning: every user of this machine may read the secrets in \/.*config\.yaml: chmod 600 /s,
+      /^0 .*\nwarning: other users can read the secrets in \/.*config\.yaml; run: chmod 600 /s,
     );
     chmodSync(file, 0o600);
   });

@@ -38,7 +38,7 @@ test(
     assert.equal(running.code, 1);
     assert.match(
       running.stderr,
-      /^error: actor 3 is running on [^\n]*a recovery needs it stopped. Nothing was changed \(INVALID_ARGUMENT\)\n$/,
+      /^error: actor 3 is running on [^\n]*stop it before recovery. Nothing was changed \(INVALID_ARGUMENT\)\n$/,
     );
 
     await Promise.all(founders.map((node) => node.kill('SIGKILL')));
@@ -83,7 +83,7 @@ test(
     assert.match(recovered.stdout, /^Actor 3 in [^\n]* is the only member of the new cluster [0-9a-f]{32}\./);
     assert.match(
       (await recover('--yes-lose-events')).stderr,
-      /nothing to recover from. Nothing was changed \(INVALID_ARGUMENT\)\n$/,
+      /does not need recovery.*normally. Nothing was changed \(INVALID_ARGUMENT\)\n$/,
     );
 
     three.start();
@@ -143,7 +143,7 @@ test('recover needs to be told which node is meant, and finds only what is there
   assert.equal(nobody.code, 1);
   assert.match(
     nobody.stderr,
-    /^error: \/nowhere\/node-3 is no node that was part of a cluster[^\n]*\(INVALID_ARGUMENT\)\n$/,
+    /^error: \/nowhere\/node-3 does not contain a cluster member's data[^\n]*\(INVALID_ARGUMENT\)\n$/,
   );
 });
 

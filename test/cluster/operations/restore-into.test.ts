@@ -55,7 +55,7 @@ test(
 
     const restored = await cluster.command(cluster.node(3), ['restore', backup, '--into', 'copy']);
     assert.deepEqual([restored.code, restored.stderr], [0, '']);
-    assert.match(restored.stdout, /^Stream copy holds events \d+ to 2401 of stream orders, backed up /);
+    assert.match(restored.stdout, /^Stream copy contains events \d+ to 2401 of stream orders, backed up /);
     for (const { address } of cluster.nodes)
       assert.deepEqual(await eventsIn(cluster.client({ hosts: address, stream: 'copy' })), expected);
     const copy = cluster.client({ stream: 'copy' });
@@ -87,7 +87,7 @@ test(
     assert.deepEqual(await eventsIn(orders), expected);
 
     const again = await cluster.command(cluster.node(1), ['restore', backup, '--into', 'COPY']);
-    assert.deepEqual([again.code, again.stderr], [1, 'error: there is a stream "copy" (ALREADY_EXISTS)\n']);
+    assert.deepEqual([again.code, again.stderr], [1, 'error: stream "copy" already exists (ALREADY_EXISTS)\n']);
     const early = ['restore', backup, '--into', 'early', '--through', '2100'];
     const cut = await cluster.command(cluster.node(1), early);
     assert.equal(cut.code, 0, cut.stderr);

@@ -18,7 +18,7 @@ const lastLine = v.object({
   stack: v.optional(v.array(v.string())),
   thread: v.object({ state: v.string(), cpuMs: v.number(), kernelFunction: v.string() }),
   rssBytes: v.number(),
-  msg: v.pipe(v.string(), v.regex(/^the main thread has stood still for [\d.]+ s: the watchdog ends the node$/)),
+  msg: v.pipe(v.string(), v.regex(/^the main thread has hung for [\d.]+ s; the watchdog is terminating the node$/)),
 });
 
 /** A node whose main thread stands still in that way at SIGUSR2; ready. */

@@ -66,9 +66,9 @@ test(
       flotilla(['-H', node.address, 'produce', '-n', namespace, '-d', 'x', ...args]);
     const refused = await produce('--if-none', '/none', '--if-none', '/orders/*');
     assert.deepEqual([refused.code, refused.stdout], [5, '']);
-    assert.match(refused.stderr, new RegExp(`event ${third.id} in /orders/7 breaks a condition.*CONDITION_FAILED`));
+    assert.match(refused.stderr, new RegExp(`event ${third.id} in /orders/7 violates a condition.*CONDITION_FAILED`));
     assert.equal((await produce('--if-none', '/orders/*', '--after', third.id)).code, 0);
-    assert.match((await produce('--after', third.id)).stderr, /--after.*it goes with --if-none/);
+    assert.match((await produce('--after', third.id)).stderr, /--after.*requires --if-none/);
   }),
 );
 
@@ -85,9 +85,9 @@ test(
     );
     const refusals = outcomes.flatMap((each, at) => (each.status === 'rejected' ? `${at}: ${each.reason}` : []));
     assert.equal(refusals.length, 3, refusals.join('\n'));
-    assert.match(refusals[0] ?? '', new RegExp(`^7: .*event ${taken.firstId} in /users/7 breaks`));
-    assert.match(refusals[1] ?? '', /^99: .*conditions\[0\]\.after: event .* lies past the end/);
-    assert.match(refusals[2] ?? '', new RegExp(`^150: .*event ${taken.lastId} in /users/150 breaks`));
+    assert.match(refusals[0] ?? '', new RegExp(`^7: .*event ${taken.firstId} in /users/7 violates`));
+    assert.match(refusals[1] ?? '', /^99: .*conditions\[0\]\.after: event .* is past the end/);
+    assert.match(refusals[2] ?? '', new RegExp(`^150: .*event ${taken.lastId} in /users/150 violates`));
     const stored = new Map((await cluster.equalDumps()).map(({ id, namespace }) => [id, namespace]));
     assert.equal(stored.size, 2 + NAMES - refusals.length);
     for (const [at, each] of outcomes.entries())

@@ -202,9 +202,12 @@ test(
     );
     assert.equal(/^id: /m.test(text.split('"/stored"')[0]?.split('\n\n').slice(0, -1).join('\n\n') ?? ''), false);
 
-    assert.match((await post([event, { namespace: '/a' }])).join(), /^400,.*durable: some of the events/);
+    assert.match(
+      (await post([event, { namespace: '/a' }])).join(),
+      /^400,.*durable: cannot mix durable and non-durable/,
+    );
     assert.match((await post(event, { 'idempotency-key': 'k' })).join(), /^400,.*durable: append-condition/);
-    assert.match((await post({ ...event, durable: 1 })).join(), /^400,.*events\[0\].durable: it must be true or false/);
+    assert.match((await post({ ...event, durable: 1 })).join(), /^400,.*events\[0\].durable: must be true or false/);
   }),
 );
 

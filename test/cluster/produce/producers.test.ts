@@ -139,8 +139,8 @@ test(
       [{ epoch: 3 }, 'INVALID_ARGUMENT', /producer\.epoch: .* has epoch 2, not 3/],
       [{ sequence: 3 }, 'SEQUENCE_GAP', /3 does not follow 1/],
       [{ sequence: Number.MAX_SAFE_INTEGER }, 'SEQUENCE_GAP', /does not follow 1/],
-      [{ producerId: 7 }, 'PRODUCER_EXPIRED', /does not know producer 7/],
-      [{ incarnation: 'f'.repeat(32) }, 'POSITION_MISMATCH', /producer\.incarnation: the stream's is/],
+      [{ producerId: 7 }, 'PRODUCER_EXPIRED', /producer 7 is unknown/],
+      [{ incarnation: 'f'.repeat(32) }, 'POSITION_MISMATCH', /producer\.incarnation: the stream has incarnation/],
     ] as const)
       await assert.rejects(append(stamp), { code, message }, JSON.stringify(stamp));
     await assert.rejects(append({}, 'other'), { code: 'SEQUENCE_REUSED' });

@@ -67,10 +67,10 @@ test(
     writeFileSync(join(folder, 'slow.json'), JSON.stringify({ pattern: '(a)\\1' }));
     const wrong: readonly (readonly [string, number, RegExp])[] = [
       ['/orders', 2, /--schema.*is not GLOB=FILE/],
-      [`/a**=${file}`, 2, /--schema.*wrong at character/],
+      [`/a**=${file}`, 2, /--schema.*invalid at character/],
       ['/a=nosuch.json', 2, /--schema.*nosuch\.json/],
-      [`/a=${join(folder, 'slow.json')}`, 1, /the pattern "\(a\)\\\\1" is none that RE2 takes/],
-      [`/$parked/**=${file}`, 1, /the system's/],
+      [`/a=${join(folder, 'slow.json')}`, 1, /the pattern "\(a\)\\\\1" is not valid RE2 syntax/],
+      [`/$parked/**=${file}`, 1, /matches system events/],
     ];
     for (const [schema, code, says] of wrong) {
       const result = await run('stream', 'set', '--schema', schema);
@@ -143,7 +143,7 @@ test(
     const run = (...args: string[]) => flotilla(['-H', cluster.running[0]?.address ?? '', ...args]);
     const produced = await run('produce', '-n', '/orders/x', '-d', '{"total":1}', '-d', 'x');
     assert.equal(produced.code, 0);
-    assert.match(produced.stderr, /1 of them are dead letters: consume/);
+    assert.match(produced.stderr, /1 of them are dead letters; .*flotilla consume/);
     assert.doesNotMatch((await run('stream', 'set', '--no-dead-letter')).stdout, /dead letters/);
     assert.match((await run('produce', '-n', '/orders/x', '-d', 'x')).stderr, /SCHEMA_VIOLATION/);
   }),

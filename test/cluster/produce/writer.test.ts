@@ -4,7 +4,10 @@ import { test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
-const DENIED = { code: 'PERMISSION_DENIED', message: /^only producer "books" may append to this stream/ };
+const DENIED = {
+  code: 'PERMISSION_DENIED',
+  message: /^only the latest instance of producer "books" may append to this stream/,
+};
 
 test(
   'only the last holder of a name appends to a stream that has it as its writer',

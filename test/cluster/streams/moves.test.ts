@@ -40,7 +40,9 @@ test(
     await hasItsShare(cluster, client);
     await client
       .removeMember(2)
-      .catch((error: unknown) => assert.match(String(error), /OUTCOME_UNKNOWN|being taken out/));
+      .catch((error: unknown) =>
+        assert.match(String(error), /OUTCOME_UNKNOWN|removal of actor \d+ is still in progress/),
+      );
     await allProgress();
     await three.kill('SIGKILL');
     three.start();

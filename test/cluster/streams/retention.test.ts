@@ -71,7 +71,7 @@ test(
     await cluster.start();
     const again = await settled();
     assert.deepEqual([again.settings.maxEvents, again.firstId], [KEPT, firstId]);
-    assert.match(cluster.logs(), /have no effect now: flotilla stream set changes what is in force/);
+    assert.match(cluster.logs(), /have no effect now; change retention with flotilla stream set/);
   }),
 );
 
@@ -111,7 +111,7 @@ async function refusesBelow(cluster: Cluster, firstId: string): Promise<void> {
     await assert.rejects(readThrough(client, { startAfter: `5.${actor}` }), (error: unknown) => {
       assert.ok(error instanceof FlotillaError);
       assert.equal(error.code, 'POSITION_REMOVED');
-      assert.ok(error.message.includes(`its first event is ${firstId}`), error.message);
+      assert.ok(error.message.includes(`the first retained event is ${firstId}`), error.message);
       return true;
     });
     client.close();

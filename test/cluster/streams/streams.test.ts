@@ -25,7 +25,7 @@ test(
     assert.equal((await cluster.client({ stream: 'orders' }).stream()).settings.maxEvents, 1000);
     await assert.rejects(client.createStream('orders'), {
       code: 'ALREADY_EXISTS',
-      message: 'there is a stream "Orders"',
+      message: 'stream "Orders" already exists',
     });
 
     await client.produce({ namespace: '/here', data: 'of default' });
@@ -115,7 +115,7 @@ test(
         () => client.read({ startAfter: id }).next(),
         () => client.append([{ namespace: '/a' }], { expectLast: { namespace: '/a', id } }),
       ];
-      for (const call of calls) await assert.rejects(call, { code: 'POSITION_MISMATCH', message: /created anew/ });
+      for (const call of calls) await assert.rejects(call, { code: 'POSITION_MISMATCH', message: /recreated/ });
     }
     await owner.group('billing').create();
     const groups = new RpcClient(proto.GroupServiceDefinition, cluster.node(1).address);
@@ -214,13 +214,13 @@ test(
     assert.match(shown, /^stream +orders\n/);
     assert.match(shown, /\nmax events +5\n/);
     const wrong = [
-      [['create', 'ORDERS'], 1, /there is a stream "orders"/],
+      [['create', 'ORDERS'], 1, /stream "orders" already exists/],
       [['create', 'no/such'], 2, /argument <name>: name: /],
       [['create', 'more', '--replicas', '8'], 2, /--replicas/],
       [['delete', 'orders'], 2, /--yes.* is missing/],
-      [['delete', 'nosuch', '--yes'], 1, /there is no stream "nosuch"/],
-      [['delete', 'default', '--yes'], 1, /stream "default" belongs to the cluster and can't be deleted/],
-      [['show', 'nosuch'], 1, /there is no stream "nosuch"/],
+      [['delete', 'nosuch', '--yes'], 1, /stream: "nosuch" not found/],
+      [['delete', 'default', '--yes'], 1, /stream "default" is a system stream and can't be deleted/],
+      [['show', 'nosuch'], 1, /stream: "nosuch" not found/],
     ] as const;
     for (const [args, code, says] of wrong) {
       const [ended, told] = await run(...args);

@@ -77,5 +77,5 @@ test('a state and a record of a newer version stop the node', () => {
   const machine = applied(FOUNDING);
   const record = { index: logIndex(2), term: term(1), firstCounter: counter(1), eventCount: 0, timeMs: 0, payload };
   assert.throws(() => machine.apply({ ...record, kind: 'member' }), { code: 'UPGRADE_NEEDED' });
-  assert.throws(() => machine.apply({ ...record, kind: 'events' }), /none of the cluster's/);
+  assert.throws(() => machine.apply({ ...record, kind: 'events' }), /unexpected .* record in the cluster's log/);
 });

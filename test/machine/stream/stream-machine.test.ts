@@ -191,7 +191,7 @@ test('checkSettingsChanges names the field that is wrong', () => {
   for (const wrong of [0, -2, 1.5, Number.NaN, 2 ** 53]) {
     assert.throws(() => checkSettingsChanges({ maxBytes: wrong }, (name) => `settings.${name}`), {
       code: 'INVALID_ARGUMENT',
-      message: new RegExp(`^settings\\.maxBytes: ${wrong} is no whole`),
+      message: new RegExp(`^settings\\.maxBytes: ${wrong} is not a whole`),
     });
   }
 });

@@ -57,9 +57,9 @@ test('schemas change by glob, and are the same on a node that has them from a sn
 test('globs that are none, are the system’s or come twice are refused with their place', () => {
   const refusals: readonly (readonly [ValidationChanges, RegExp])[] = [
     [schema('/a**'), /^schemas\[0\]\.glob: /],
-    [schema('/$parked/**'), /^schemas\[0\]\.glob: .* the system's/],
+    [schema('/$parked/**'), /^schemas\[0\]\.glob: .* matches system events/],
     [{ schemas: [schema('/a'), schema('/a')].flatMap(({ schemas = [] }) => schemas) }, /^schemas\[1\]\.glob: .* twice/],
-    [{ schemas: Array.from({ length: 65 }, (_, n) => ({ glob: `/${n}`, schema: '' })) }, /^schemas: 65 are more/],
+    [{ schemas: Array.from({ length: 65 }, (_, n) => ({ glob: `/${n}`, schema: '' })) }, /^schemas: 65 schemas exceed/],
   ];
   for (const [changes, message] of refusals)
     assert.throws(() => checkValidationChanges(changes, 'schemas'), { code: 'INVALID_ARGUMENT', message });

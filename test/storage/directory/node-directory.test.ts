@@ -167,7 +167,7 @@ test('a damaged identity is refused', async (t) => {
     const damaged = Buffer.from(sound);
     damaged[offset] = (damaged[offset] ?? 0) ^ 1;
     await writeFile(path, damaged);
-    await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /identity is damaged/ }, `byte ${offset}`);
+    await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /identity is corrupt/ }, `byte ${offset}`);
   }
   await writeFile(path, '');
   await assert.rejects(open(dir), { code: 'FOREIGN_NODE' });
@@ -206,7 +206,7 @@ test('a node without peers is refused where only other actors are', async (t) =>
   await (await open(dir, 2, true)).close();
   await assert.rejects(open(dir, 1), {
     code: 'INVALID_ARGUMENT',
-    message: /holds the data of actors 2, 3 and none of actor 1: .*--actor-id 2/,
+    message: /holds the data of actors 2, 3 but not of actor 1: .*--actor-id 2/,
   });
   await assert.rejects(stat(join(dir, 'node-1')), 'nothing was made');
   await (await open(dir, 2)).close();

@@ -148,7 +148,7 @@ test('openStorage refuses an older copy of the hard state', async (t) => {
   await node.directory.noteStamped();
   await node.close();
   await copyFile(copy, hardState);
-  await assert.rejects(openNode(t, dir), { code: 'DATA_LOSS', message: /hard-state is an older copy/ });
+  await assert.rejects(openNode(t, dir), { code: 'DATA_LOSS', message: /hard-state is an outdated copy/ });
 });
 
 test('starts that were seen outlive the process, and a damaged file counts as none', async (t) => {

@@ -146,7 +146,7 @@ test('the checkpoint that a log begins with can not be made again', async (t) =>
   await node.storage.persist([{ group: GROUP, records: [], cutThrough: logIndex(first) }]);
   await node.close();
   await flip((await checkpointFiles(dir))[0] ?? '', -3);
-  await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /checkpoint is damaged/ });
+  await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /checkpoint is corrupt/ });
 });
 
 test('storing a checkpoint that is interrupted anywhere leaves a log that has the state', async (t) => {

@@ -119,7 +119,7 @@ test('bytes in the open segment that are no record are noticed', async (t) => {
   const { dir, chain } = await written(t, 3);
   const [segment = ''] = await segmentsOf(dir);
   await editDatabase(segment, (level) => level.put(keyOf(chain.tail.index + 1), Buffer.from('noise')));
-  await refuses(t, dir, /record 7 .* damaged/, 'LevelDB writes whole batches or none: this is no torn write');
+  await refuses(t, dir, /record 7 .* corrupt/, 'LevelDB writes whole batches or none: this is no torn write');
 });
 
 test('a write-ahead log that is cut, deleted or flipped below the marker is DATA_LOSS', async (t) => {
@@ -254,7 +254,7 @@ test('a marker that points at another record is DATA_LOSS', async (t) => {
   const marker = await TwoSlotFile.open<Marker>(nodeDisk, join(groupPath(dir), 'marker'));
   await marker.writeOlder({ ...marker.current, checksum: marker.current.checksum ^ 1 });
   await marker.close();
-  await refuses(t, dir, new RegExp(`another record ${chain.tail.index}`), 'checksum');
+  await refuses(t, dir, new RegExp(`a different record ${chain.tail.index}`), 'checksum');
 });
 
 test('a marker inside a sealed segment is checked there', async (t) => {
@@ -268,7 +268,7 @@ test('a marker inside a sealed segment is checked there', async (t) => {
     await marker.writeBoth({ ...marker.current, index, term, checksum: checksum + wrong });
     await marker.close();
     if (accepted) await (await openNode(t, copy, SEGMENT_BYTES)).close();
-    else await refuses(t, copy, /another record 7/, 'sealed');
+    else await refuses(t, copy, /a different record 7/, 'sealed');
   }
 });
 
