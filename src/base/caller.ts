@@ -24,12 +24,12 @@ export function actionsIn(names: readonly string[]): Action[] {
   return ACTIONS.filter((action) => named.includes(action));
 }
 
-/** Some actions, on some streams, on some of their namespaces. */
+/** Allows a set of actions on selected streams and namespaces. */
 export interface Permission {
   readonly actions: readonly Action[];
-  /** By name; none: all streams, and what is about no stream. */
+  /** Stream names. If empty, covers all streams and cluster-wide operations. */
   readonly streams: readonly string[];
-  /** Globs that select them; none: all namespaces, the system's, too. */
+  /** Namespace globs. If empty, covers all namespaces, including system namespaces. */
   readonly namespaces: readonly string[];
 }
 
@@ -60,29 +60,29 @@ export interface CallMeter {
   again(): CallMeter;
 }
 
-/** A principal that calls, and what it may do: made by the door that a call comes in by. */
+/** An authenticated principal and its permissions, created by the transport that received the call. */
 export interface Caller {
-  /** As the log names it. */
+  /** The name used in logs. */
   readonly principal: string;
   readonly permissions: readonly Permission[];
-  /** What it has shown a credential of; absent: the cluster's key, or nothing. */
+  /** The authenticated account. Absent for the cluster key and for anonymous callers. */
   readonly account?: Account;
-  /** UTC milliseconds: its token, or its secret that was rotated, is good until then; absent: it does not expire. */
+  /** When the token or rotated secret expires, in Unix milliseconds. Absent if it does not expire. */
   readonly expiresMs?: number;
-  /** What its account may do in a time, in place of what every one may. */
+  /** The account's rate limits, which replace the node's per-caller limits. */
   readonly rateLimits?: readonly RateLimit[];
-  /** Absent: nothing limits it, or the node that has passed the call on has counted it. */
+  /** Absent if no rate limit applies or the forwarding node has already counted the call. */
   readonly meter?: CallMeter;
-  /** IP:PORT from which it calls this node; absent: it is no caller over a network, or came by way of another node. */
+  /** The caller's IP:PORT. Absent for in-process and forwarded calls. */
   readonly address?: string;
-  /** The node that has passed the call on, where one has. */
+  /** The node that forwarded the call, if any. */
   readonly via?: ActorId;
 }
 
 /** Who calls where the caller is gone, or was not let in. */
 export const NOBODY: Caller = { principal: 'nobody', permissions: [] };
 
-/** A caller that may do everything: without security that is every one that reaches the node. */
+/** Returns a caller with all permissions. In a cluster without a key, every caller is unrestricted. */
 export function unrestricted(principal: string): Caller {
   return { principal, permissions: [{ actions: ACTIONS, streams: [], namespaces: [] }] };
 }

@@ -214,13 +214,13 @@ export function isErrorCode(value: string): value is ErrorCode {
   return Object.hasOwn(ERRORS, value);
 }
 
-/** The one error class: what failed, by code, in words that say what to do. */
+/** The class of all Flotilla errors. Branch on `code`; the wording of `message` can change. */
 export class FlotillaError extends Error {
   override readonly name = 'FlotillaError';
   readonly code: ErrorCode;
-  /** HOST:PORT of the leader, where the failing side knew it. */
+  /** The leader's HOST:PORT, if known. */
   readonly leader: string | undefined;
-  /** Before that the same call is refused again, where the failing side knew it. */
+  /** The minimum time to wait before retrying, if known. */
   readonly retryAfterMs: number | undefined;
 
   constructor(
@@ -234,19 +234,19 @@ export class FlotillaError extends Error {
     this.retryAfterMs = options.retryAfterMs;
   }
 
-  /** Those of `flotilla` are also instances of the class that `flotilla/client` has: each entry holds a copy. */
+  /** Makes `instanceof` work across `flotilla` and `flotilla/client`, which each bundle this class. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     const isCopy = value instanceof Error && value.name === 'FlotillaError';
     // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this, and have instances of their own.
     return Function.prototype[Symbol.hasInstance].call(this, value) || (isCopy && this === FlotillaError);
   }
 
-  /** Whether the same call may succeed later and certainly had no effect now. */
+  /** True if the call had no effect and a retry may succeed. */
   get retryable(): boolean {
     return ERRORS[this.code].retryable;
   }
 
-  /** Whether it leaves open that the call had its effect; one without effects may be made again. */
+  /** True if the call may have taken effect. Read-only calls are still safe to retry. */
   get uncertain(): boolean {
     const row: ErrorRow = ERRORS[this.code];
     return row.uncertain === true;

@@ -9,7 +9,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 
 const ACCESS = proto.AccessServiceDefinition;
 
-/** A permission that is asked for. What is left out is no bound. */
+/** A permission to grant. Omitted fields impose no restriction. */
 export interface Grant extends Partial<Omit<Permission, 'actions'>> {
   readonly actions: readonly (Action | Role)[];
 }
@@ -18,65 +18,65 @@ export interface Grant extends Partial<Omit<Permission, 'actions'>> {
 export interface AccountInfo {
   readonly name: string;
   readonly permissions: readonly Permission[];
-  /** Such as `append=100/s`; none: those of the nodes hold. */
+  /** For example, `append=100/s`. If empty, the nodes' limits apply. */
   readonly rateLimits: readonly string[];
-  /** UTC milliseconds. */
+  /** Unix milliseconds. */
   readonly createdMs: number;
 }
 
 export interface AccountOptions extends CallOptions {
   /**
-   * What it may do at each node in a second, a minute or an hour, such as `append=100/s` (events) or `read=600/m`
-   * (calls). Default: what `--rate-limit` of the nodes says.
+   * Per-node limits per second, minute or hour, such as `append=100/s` (events) or `read=600/m` (calls). Default: the
+   * nodes' `--rate-limit`.
    */
   readonly rateLimits?: readonly string[] | undefined;
 }
 
 export interface NewApiKey extends AccountInfo {
-  /** What `apiKey` of the client's options takes. It is told this once. */
+  /** The value for the client's `apiKey` option. It is returned only once. */
   readonly secret: string;
 }
 
 export interface RotationOptions extends CallOptions {
-  /** How long the present secret and its tokens stay good, 30 days at most. Default: a day. */
+  /** How long the old secret and its tokens stay valid, up to 30 days. Default: one day. */
   readonly overlapMs?: number | undefined;
 }
 
 export interface ChangeOptions extends CallOptions {
-  /** Whose password it is; absent: this client has a token of that user. */
+  /** The user whose password changes. Default: the owner of this client's token. */
   readonly user?: string | undefined;
 }
 
-/** Who logs in, and what the token is to be good for. */
+/** The credentials, scope and lifetime of a new token. */
 export interface TokenOptions extends CallOptions {
-  /** Absent: the token is for whom this client calls, with an API key or another token. */
+  /** The user to log in. If omitted, the token derives from this client's API key or token. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** A part of what its holder may do; absent: all of that. */
+  /** A subset of the owner's permissions. Default: all of them. */
   readonly permissions?: readonly Grant[] | undefined;
-  /** Default: as long as the node allows, which is a day unless `--max-token-age` says otherwise. */
+  /** Default: the node's `--max-token-age`, which defaults to one day. */
   readonly lifetimeMs?: number | undefined;
 }
 
 export interface NewToken {
-  /** What `token` of the client's options takes. */
+  /** The value for the client's `token` option. */
   readonly token: string;
-  /** UTC milliseconds. */
+  /** Unix milliseconds. */
   readonly expiresMs: number;
 }
 
-/** How a client gets into a cluster that has a key. */
+/** TLS settings and credentials for a secured cluster. */
 export interface AccessOptions {
   /**
-   * Certificate of the authority that vouches for the nodes, as PEM: `flotilla cluster ca` prints it. Default with
-   * `apiKey`: the authorities that Node.js knows.
+   * The CA certificate (PEM) that verifies the nodes, as printed by `flotilla cluster ca`. With `apiKey`, it defaults
+   * to the CAs that Node.js trusts.
    */
   readonly ca?: string | undefined;
-  /** Says who calls. It is sent over encrypted connections only. */
+  /** Authenticates the client. It is sent only over TLS. */
   readonly apiKey?: string | undefined;
-  /** The same, in place of an API key: {@link Access.createToken}. */
+  /** A token from {@link Access.createToken}, used instead of an API key. */
   readonly token?: string | undefined;
-  /** A certificate of the cluster's authority, in place of an API key: its holder may do everything. */
+  /** A client certificate signed by the cluster's CA, used instead of an API key. It grants full access. */
   readonly identity?: Identity | undefined;
 }
 
@@ -88,7 +88,7 @@ export function securityOf(options: AccessOptions): ChannelSecurity {
   return channelSecurity({ authorities: ca === undefined ? [] : [ca], apiKey: token, identity });
 }
 
-/** Who may call the cluster, and what they may do. */
+/** Manages the API keys, users and tokens of a secured cluster. */
 export class Access {
   private readonly context: ClientContext;
 
@@ -97,8 +97,11 @@ export class Access {
   }
 
   /**
-   * Makes an API key, and resolves with its secret, which nobody can be told again. Rejects with ALREADY_EXISTS where
-   * there is one of that name.
+   * Creates an API key and returns its secret, which cannot be retrieved later. Rejects with ALREADY_EXISTS if the name
+   * is taken.
+   *
+   * @example
+   * const { secret } = await client.access.createKey('shop', [{ actions: ['append'], namespaces: ['/orders/*'] }]);
    */
   async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
@@ -108,20 +111,20 @@ export class Access {
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
-  /** All API keys, in the order in which they were made. */
+  /** Lists API keys in creation order. */
   async keys(options: CallOptions = {}): Promise<AccountInfo[]> {
     const call = { isRead: true, signal: signalOf(options) };
     return (await askInTurn(this.context, ACCESS, 'listApiKeys', {}, call)).apiKeys.map(infoOf);
   }
 
-  /** One API key. Rejects with NOT_FOUND. */
+  /** Returns an API key, or rejects with NOT_FOUND. */
   async key(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
     const call = { isRead: true, signal: signalOf(options) };
     return infoOf((await askInTurn(this.context, ACCESS, 'getApiKey', { name }, call)).apiKey);
   }
 
-  /** Gives an API key another secret, and resolves with it. Rejects with NOT_FOUND. */
+  /** Replaces an API key's secret and returns the new one. Rejects with NOT_FOUND for an unknown key. */
   async rotateKey(name: string, options: RotationOptions = {}): Promise<string> {
     checkText(name, 'name');
     const call = { signal: signalOf(options) };
@@ -130,13 +133,18 @@ export class Access {
     return (await askInTurn(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
   }
 
-  /** Lets nobody in with an API key any more, and ends reads and other calls that last. Rejects with NOT_FOUND. */
+  /** Revokes an API key and ends its open calls. Rejects with NOT_FOUND for an unknown key. */
   async revokeKey(name: string, options: CallOptions = {}): Promise<void> {
     checkText(name, 'name');
     await askInTurn(this.context, ACCESS, 'revokeApiKey', { name }, { signal: signalOf(options) });
   }
 
-  /** Makes a user, who logs in by {@link createToken}. Rejects with ALREADY_EXISTS where there is one of that name. */
+  /**
+   * Creates a user, who logs in with {@link createToken}. Rejects with ALREADY_EXISTS if the name is taken.
+   *
+   * @example
+   * await client.access.createUser('ann', password, [{ actions: ['read'] }]);
+   */
   async createUser(
     name: string,
     password: string,
@@ -151,20 +159,20 @@ export class Access {
     return infoOf(user);
   }
 
-  /** All users, in the order in which they were made. */
+  /** Lists users in creation order. */
   async users(options: CallOptions = {}): Promise<AccountInfo[]> {
     const call = { isRead: true, signal: signalOf(options) };
     return (await askInTurn(this.context, ACCESS, 'listUsers', {}, call)).users.map(infoOf);
   }
 
-  /** One user. Rejects with NOT_FOUND. */
+  /** Returns a user, or rejects with NOT_FOUND. */
   async user(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
     const call = { isRead: true, signal: signalOf(options) };
     return infoOf((await askInTurn(this.context, ACCESS, 'getUser', { name }, call)).user);
   }
 
-  /** Gives a user another password, and ends the tokens that were made with the old one. Rejects with NOT_FOUND. */
+  /** Resets a user's password and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
   async setPassword(name: string, password: string, options: CallOptions = {}): Promise<void> {
     checkText(name, 'name');
     checkText(password, 'password');
@@ -172,8 +180,8 @@ export class Access {
   }
 
   /**
-   * Gives a user another password, who knows the present one; absent: the user whose token this client has. That ends
-   * the tokens that were made with it. Rejects as {@link createToken} does.
+   * Changes a password, given the current one, and invalidates the user's tokens. The user defaults to the owner of
+   * this client's token. Fails like {@link createToken}.
    */
   async changePassword(password: string, newPassword: string, options: ChangeOptions = {}): Promise<void> {
     checkText(password, 'password');
@@ -183,16 +191,19 @@ export class Access {
     await askInTurn(this.context, ACCESS, 'changePassword', request, { signal: signalOf(options) });
   }
 
-  /** Lets a user in no more, nor its tokens. Rejects with NOT_FOUND. */
+  /** Deletes a user and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
   async deleteUser(name: string, options: CallOptions = {}): Promise<void> {
     checkText(name, 'name');
     await askInTurn(this.context, ACCESS, 'deleteUser', { name }, { signal: signalOf(options) });
   }
 
   /**
-   * Logs a user in, or makes a token for whom this client calls: a secret that expires by itself. Rejects with
-   * UNAUTHENTICATED where the password is wrong, with TOO_MANY_REQUESTS after many wrong ones, and with
-   * PERMISSION_DENIED where the token would allow more than its holder may do.
+   * Creates an expiring token from a user's password or this client's credentials. Rejects with UNAUTHENTICATED for a
+   * wrong password, TOO_MANY_REQUESTS after repeated failures, and PERMISSION_DENIED if the token would exceed its
+   * owner's permissions.
+   *
+   * @example
+   * const { token } = await client.access.createToken({ user: 'ann', password });
    */
   async createToken(options: TokenOptions = {}): Promise<NewToken> {
     checkOptions(options, { user: 'string', password: 'string', lifetimeMs: 'number' });

@@ -10,52 +10,52 @@ const STREAM = proto.StreamServiceDefinition;
 
 const { ViolationPolicy } = proto;
 
-/** How much of a stream is kept, where null is no bound, and what its events have to be. */
+/** A stream's retention and validation settings. A null limit means unlimited. */
 export interface StreamSettings {
   readonly maxEvents: number | null;
   /** Size of the log records that hold the events, as stored. */
   readonly maxBytes: number | null;
   readonly maxAgeMs: number | null;
-  /** By glob: what the data of events has to be whose namespace matches. */
+  /** The schemas that event data must satisfy, keyed by namespace glob. */
   readonly schemas: Readonly<Record<string, EventSchema>>;
-  /** An event that breaks a schema is kept below `/$dead`, and its receipt tells; else it is refused. */
+  /** If true, invalid events are stored under `/$dead` and listed in the receipt instead of being rejected. */
   readonly deadLetters: boolean;
-  /** The named producer that alone may append: of its holders the last that has opened it. Null: anybody may. */
+  /** If set, only the latest instance of this named producer may append. */
   readonly writer: string | null;
 }
 
 /** A JSON Schema, 2020-12. */
 export type EventSchema = boolean | Readonly<Record<string, unknown>>;
 
-/** What is absent stays as it is. */
+/** Omitted settings are unchanged. */
 export interface StreamChanges {
   readonly maxEvents?: number | null | undefined;
   readonly maxBytes?: number | null | undefined;
   readonly maxAgeMs?: number | null | undefined;
-  /** By glob; null removes the schema of that glob, and those of others stay. */
+  /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */
   readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
   readonly deadLetters?: boolean | undefined;
   readonly writer?: string | null | undefined;
 }
 
-/** A stream, as the node that was asked knows it. */
+/** A stream's state according to the responding node. */
 export interface StreamInfo {
   readonly name: string;
   /** 32 hexadecimal digits; new when the stream is created, restored or recovered. */
   readonly incarnation: string;
   readonly settings: StreamSettings;
-  /** Null where the stream has no events (any more). */
+  /** Null if the stream is empty. */
   readonly firstId: string | null;
   readonly lastId: string | null;
   /** Counter that the next event will have. */
   readonly nextCounter: number;
-  /** That are delivered. */
+  /** The number of retained events. */
   readonly events: number;
-  /** Size of the log records that this node stores: more than what is delivered, for they go by whole segments. */
+  /** The size of the log on this node. It can include expired events, because only whole segments are deleted. */
   readonly storedBytes: number;
   /** The log of this node begins after this index. */
   readonly beginIndex: number;
-  /** The nodes that have it, ascending. */
+  /** The replicas, in ascending order of actor id. */
   readonly replicas: readonly Replica[];
 }
 
@@ -65,22 +65,22 @@ export interface Replica {
   readonly leader: boolean;
   /** False while it is being copied. */
   readonly voter: boolean;
-  /** Committed log entries that it is not known to have on its disk; null where the leader could not be asked. */
+  /** Committed entries not yet known to be on this replica's disk. Null if the leader was unreachable. */
   readonly lag: number | null;
 }
 
-/** A stream, by the catalogue of the cluster. */
+/** A stream's entry in the cluster's catalogue. */
 export interface StreamSummary {
   readonly name: string;
-  /** 32 hexadecimal digits; another one where a stream of that name was deleted and made anew. */
+  /** 32 hexadecimal digits that change when the stream is recreated. */
   readonly incarnation: string;
-  /** The nodes that have it. */
+  /** The nodes that have a replica. */
   readonly actorIds: readonly number[];
 }
 
-/** What a new stream begins with; a bound that is absent is none. Schemas are set once it is there. */
+/** A new stream's settings. Omitted limits are unlimited. Set schemas after creating the stream. */
 export interface NewStreamOptions extends Omit<StreamChanges, 'schemas'> {
-  /** How many nodes have it, up to 7. Default: 3, or as many as the cluster has. */
+  /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
   readonly replicas?: number | undefined;
 }
 

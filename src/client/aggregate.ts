@@ -13,10 +13,10 @@ import { EventRead } from './read/event-read.js';
 import type { ReadOptions, ReadStarted } from './read/read-options.js';
 import type { EventForm } from './typed/event-form.js';
 
-/** Which events make a state: those at and below a namespace, or those that globs select. */
+/** An aggregate's events: a namespace and its descendants, or the matches of globs. */
 export type AggregateScope = string | { readonly glob: string | readonly string[] };
 
-/** The state that an event makes of the one before it, which stays as it is. */
+/** Returns the state after an event. It must not mutate the previous state. */
 export type Evolve<State, Out> = (state: State, event: Out) => State;
 
 interface Source {
@@ -39,7 +39,7 @@ const CONFLICTS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION
 /** Errors about the events themselves, which a decision on a stale state may have caused. */
 const REJECTIONS: ReadonlySet<ErrorCode> = new Set(['INVALID_ARGUMENT', 'SCHEMA_VIOLATION', 'MESSAGE_TOO_LARGE']);
 
-/** What events come to, and the way to add to them only what their state allows. */
+/** State derived from events, with optimistic concurrency control for changes. */
 export class Aggregate<State, Out, In> {
   private readonly source: Source;
   private readonly context: ClientContext;
@@ -65,7 +65,12 @@ export class Aggregate<State, Out, In> {
     this.evolve = evolve;
   }
 
-  /** The state that all its events make. */
+  /**
+   * Returns the current state.
+   *
+   * @example
+   * const balance = await account.read();
+   */
   async read(options: CallOptions = {}): Promise<State> {
     return (await this.load(undefined, signalOf(options))).state;
   }

@@ -9,12 +9,12 @@ import { type FilterInfo, type FilterOptions, filterInfoFrom, filterOf } from '.
 
 const CHANNEL = proto.ChannelServiceDefinition;
 
-/** A channel and what it selects, by the names that the options of a read have. */
+/** A channel's name and filter. */
 export interface ChannelInfo extends FilterInfo {
   readonly name: string;
 }
 
-/** A filter that has a name on the stream: `client.read({ channel: name })` reads by it. */
+/** A named filter stored in the stream. Read it with `client.read({ channel: name })`. */
 export class Channel {
   readonly name: string;
   private readonly context: ClientContext;
@@ -27,8 +27,11 @@ export class Channel {
   }
 
   /**
-   * Makes the channel where it is not there. Rejects with ALREADY_EXISTS where it has another filter, and with
-   * LIMIT_REACHED where the stream has as many channels as it may have.
+   * Creates the channel if it does not exist. Rejects with ALREADY_EXISTS if it has a different filter, and with
+   * LIMIT_REACHED if the stream has too many channels.
+   *
+   * @example
+   * await client.channel('big-orders').create({ glob: '/orders/*', where: 'data.total >= 1000' });
    */
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkOptions(filter, { ignoreCase: 'boolean' }, 'filter');
@@ -39,13 +42,13 @@ export class Channel {
     return infoOf(await askInTurn(this.context, CHANNEL, 'createChannel', request, asking));
   }
 
-  /** Rejects with NOT_FOUND where there is none of that name. */
+  /** Returns the channel's filter, or rejects with NOT_FOUND. */
   async info(options: CallOptions = {}): Promise<ChannelInfo> {
     const asking = { isRead: true, signal: signalOf(options) };
     return infoOf(await askInTurn(this.context, CHANNEL, 'getChannel', this.named(), asking));
   }
 
-  /** Reads by it end with NOT_FOUND. Rejects with NOT_FOUND where there is none of that name. */
+  /** Deletes the channel, or rejects with NOT_FOUND. Its open reads fail with NOT_FOUND. */
   async delete(options: CallOptions = {}): Promise<void> {
     await askInTurn(this.context, CHANNEL, 'deleteChannel', this.named(), { signal: signalOf(options) });
   }

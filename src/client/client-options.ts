@@ -10,20 +10,20 @@ import { IncarnationPin } from './connection/incarnation-pin.js';
 
 export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   /**
-   * Any members of the cluster, as HOST[:PORT] or a comma list; the others are learned from them. Default:
-   * `localhost:3000`.
+   * One or more cluster members as HOST[:PORT], in an array or separated by commas. The client discovers the rest.
+   * Default: `localhost:3000`.
    */
   readonly hosts?: string | readonly string[] | undefined;
   /** Default: `default`, the stream that always exists. */
   readonly stream?: string | undefined;
   /**
-   * Produce through the stream's leader (default), which saves a hop. `false`: stay with the node at hand while it
-   * answers, so that events bear its actor.
+   * Send events directly to the stream's leader, which saves a hop. If false, the client stays with its current node
+   * while that responds, so event ids carry that node's actor id. Default: true.
    */
   readonly followLeader?: boolean | undefined;
   /** How long a call may take, retries included. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
-  /** How long to look for a first node that answers. Default: 5 s, at most `timeoutMs`. */
+  /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
   readonly connectTimeoutMs?: number | undefined;
 }
 

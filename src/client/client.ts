@@ -61,14 +61,15 @@ const GROUP = proto.GroupServiceDefinition;
 const STREAM = proto.StreamServiceDefinition;
 
 /**
- * Produces to and reads from one stream of a cluster. All failures are FlotillaErrors: `code` says what failed,
- * `retryable` whether the same call certainly had no effect and may succeed later.
+ * A client for one stream of a cluster. Calls fail with a FlotillaError; check its `code` and `retryable`.
  *
- * A client connects with its first call and keeps its connections until `close()`, or the end of an `await using`
- * block. Once it has appended, it keeps the process alive until then.
+ * The client connects on first use and stays connected until `close()` or the end of an `await using` block. After its
+ * first append, it keeps the process alive until it is closed.
+ * @example
+ * const client = new FlotillaClient({ hosts: 'node1,node2', stream: 'orders' });
  */
 export class FlotillaClient implements AsyncDisposable {
-  /** Who may call the cluster, where it has a key. */
+  /** Manages the API keys, users and tokens of a secured cluster. */
   readonly access: Access;
   private readonly context: ClientContext;
   private readonly producer: Producer;
@@ -90,38 +91,46 @@ export class FlotillaClient implements AsyncDisposable {
     this.producer = this.startProducer(ProducerIdentity.unnamed());
   }
 
-  /** Appends one event, once, however often it had to be sent: see {@link Producer.produce}. */
+  /**
+   * Appends one event. Automatic retries do not create duplicates. See {@link Producer.produce}.
+   * @example
+   * const { id } = await client.produce({ namespace: '/orders/7', data: { total: 42 } });
+   */
   produce(event: EventInput, options?: CallOptions): Promise<Receipt> {
     return this.producer.produce(event, options);
   }
 
   /**
-   * Appends events as one batch: all of them, next to each other, or none. With options only where something holds: see
-   * {@link Producer.append}.
+   * Appends events as one atomic batch, optionally with conditions. See {@link Producer.append}.
+   * @example
+   * await client.append([{ namespace: '/users/ann' }], { expectNone: '/users/ann' });
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.producer.append(events, options);
   }
 
   /**
-   * Hands events to those who are listening now: tails with `nonDurable`. They are not stored, have no id, and come to
-   * each at most once. Resolves with the number of nodes that took them for somebody. Calls keep their order.
+   * Sends non-durable events, in call order and at most once, to open tails that set `nonDurable`. The events are not
+   * stored and have no id. Returns the number of nodes that accepted them for a listener.
+   * @example
+   * await client.publish([{ namespace: '/typing/ann' }]);
    */
   publish(events: readonly EventInput[], options?: CallOptions): Promise<number> {
     return this.publisher.publish(events, options);
   }
 
-  /** Appends what came of an event that was read: see {@link Producer.respond}. */
+  /** Appends events with `event` as their parent. See {@link Producer.respond}. */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.producer.respond(event, events, options);
   }
 
   /**
-   * Opens a producer that outlives its process. It goes on where the last holder of its name left off, and that holder
-   * may append nothing from then on: `lastSequence` says how many batches of that name are in the stream. Close it
-   * where many are opened; otherwise it ends with the client.
+   * Opens a named producer, whose sequence survives restarts, and fences its previous instance. `lastSequence` counts
+   * its stored batches. It closes with the client, but close it earlier if you open many.
    *
    * Omitting the name is deprecated: {@link produce} and {@link append} already deduplicate retries.
+   * @example
+   * const importer = await client.openProducer('importer');
    */
   async openProducer(name = '', options: CallOptions = {}): Promise<Producer> {
     checkText(name, 'name');
@@ -130,17 +139,15 @@ export class FlotillaClient implements AsyncDisposable {
     return this.startProducer(identity);
   }
 
-  /**
-   * A consumer group of the stream: see {@link ConsumerGroup.run}. Nothing happens before one of its methods is called.
-   */
+  /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */
   group(name: string, options: GroupOptions = {}): ConsumerGroup {
     return new ConsumerGroup(this.context, name, options, AS_IT_IS);
   }
 
   /**
-   * What events come to, those at and below a namespace or those that globs select: `evolve` makes a new state of the
-   * one before it and an event. Its `change` appends what a decision makes of the state, unless others have changed
-   * that in the meantime.
+   * Returns an {@link Aggregate} that folds the events of a namespace subtree, or of globs, into a state.
+   * @example
+   * const account = client.aggregate('/accounts/ann', 0, (sum, event) => sum + Number(event.json()));
    */
   aggregate<State>(
     of: AggregateScope,
@@ -150,15 +157,12 @@ export class FlotillaClient implements AsyncDisposable {
     return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve });
   }
 
-  /**
-   * This client in terms of events that were defined: their namespaces and data are checked by the compiler, and again
-   * when they are written and read.
-   */
+  /** Returns a client that checks events at compile time and at run time. See {@link defineEvents}. */
   typed<Schemas extends EventSchemas>(events: EventDefinitions<Schemas>): TypedClient<Schemas> {
     return new TypedClient(this, this.context, events);
   }
 
-  /** All consumer groups of the stream, by name. */
+  /** Lists the stream's consumer groups by name. */
   async groups(options: CallOptions = {}): Promise<GroupInfo[]> {
     const request = { stream: this.context.stream };
     const { groups } = await askInTurn(this.context, GROUP, 'listGroups', request, {
@@ -168,97 +172,102 @@ export class FlotillaClient implements AsyncDisposable {
     return groups.map((group) => infoOf({ group }));
   }
 
-  /** A channel of the stream. Nothing happens before one of its methods is called. */
+  /** Returns a handle to a channel without contacting the cluster. */
   channel(name: string): Channel {
     checkText(name, 'name');
     return new Channel(this.context, name);
   }
 
-  /** All channels of the stream, by name. */
+  /** Lists the stream's channels by name. */
   channels(options: CallOptions = {}): Promise<ChannelInfo[]> {
     return channelsOf(this.context, options);
   }
 
-  /** A webhook of the stream. Nothing happens before one of its methods is called. */
+  /** Returns a handle to a webhook without contacting the cluster. */
   webhook(name: string): Webhook {
     return new Webhook(this.context, name);
   }
 
-  /** All webhooks of the stream, by name. */
+  /** Lists the stream's webhooks by name. */
   webhooks(options: CallOptions = {}): Promise<WebhookInfo[]> {
     return webhooksOf(this.context, options);
   }
 
-  /** Whether as much waits for receipts as should. */
+  /** False when too many appends are pending. Await {@link drained} before producing more. */
   get writable(): boolean {
     return this.producer.writable;
   }
 
-  /** Undefined where {@link writable}; else a promise of that. */
+  /** Returns a promise that resolves once {@link writable} is true, or undefined if it already is. */
   drained(options?: CallOptions): Promise<void> | undefined {
     return this.producer.drained(options);
   }
 
   /**
-   * Reads committed events in id order (or backwards), none skipped, none twice: after a lost connection it goes on by
-   * itself behind the last event delivered. An iteration that isn't pulled stops the node by flow control.
-   *
-   * The iteration throws a FlotillaError where the read is refused (bad glob, unknown position), or got no further for
-   * `timeoutMs`.
+   * Reads committed events in id order, or backwards, with backpressure. If the connection is lost, the read resumes
+   * without gaps or duplicates. The iterator throws a FlotillaError if the read is rejected (invalid glob, unknown
+   * position) or makes no progress for `timeoutMs`.
+   * @example
+   * for await (const event of client.read({ glob: '/orders/*' })) console.log(event.id, event.json());
    */
   read(options: ReadOptions = {}): EventIterator {
     const stop = new AbortController();
     return new EventIterator(this.batches(options, stop.signal), () => stop.abort());
   }
 
-  /** {@link read} with `tail`: new events follow as they are committed. */
+  /**
+   * Like {@link read}, but continues with new events as they are committed.
+   * @example
+   * for await (const event of client.tail({ fromNow: true })) console.log(event.namespace);
+   */
   tail(options: Omit<ReadOptions, 'tail'> = {}): EventIterator {
     checkOptions(options, {});
     return this.read({ ...options, tail: true });
   }
 
-  /** {@link read} by the batches in which events arrive: the fastest way to read much. */
+  /** Like {@link read}, but yields arrays of events. This is the fastest way to read in bulk. */
   readBatches(options: ReadOptions = {}): AsyncGenerator<Event[], void, undefined> {
     return this.batches(options);
   }
 
   /**
-   * One event by its id (25 digits, or `counter.actor`). Rejects with NOT_FOUND where the stream has none of that id.
+   * Returns an event by id (25 digits or `counter.actor`), or rejects with NOT_FOUND.
+   * @example
+   * const event = await client.get('12345.1');
    */
   get(id: string, options: CallOptions = {}): Promise<Event> {
     return getEvent(this.context, id, options);
   }
 
   /**
-   * An event with all that it caused, directly or not, as a tree; with `up` what caused it instead. Rejects with
-   * NOT_FOUND where the stream has none of that id.
+   * Returns the tree of an event's descendants or, with `up`, its ancestors. Rejects with NOT_FOUND for an unknown id.
+   * @example
+   * const { root } = await client.trace('12345.1', { depth: 2 });
    */
   trace(id: string, options: TraceOptions = {}): Promise<Trace> {
     return traceEvent(this.context, id, options);
   }
 
-  /** Copies the log as it is stored, up to what is committed: what a backup consists of. Fails like {@link read}. */
+  /** Reads the raw committed log, as used for backups. Fails like {@link read}. */
   readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
     return readInTurn(this.context, () => new LogRead(this.context.stream, options));
   }
 
   /**
-   * Makes a new stream of a copy, with the same ids, times and groups. Resolves when most of its replicas have all of
-   * it; nobody can read it before. Rejects with ALREADY_EXISTS, and with OUTCOME_UNKNOWN where it may be there by now.
+   * Creates a stream from a log copy, preserving ids, timestamps and consumer groups. The stream becomes readable, and
+   * the call resolves, once a majority of replicas has all of it. Can reject with ALREADY_EXISTS or OUTCOME_UNKNOWN.
    */
   restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
     return restoreLog(this.context, name, copy, options);
   }
 
-  /**
-   * The namespaces that a glob matches, ascending by bytes, with what the stream holds of each; as one node knows it.
-   */
+  /** Lists the namespaces that match a glob in byte order, with event counts from the responding node. */
   async *namespaces(glob?: string, options: NamespacesOptions = {}): AsyncGenerator<NamespaceSummary, void, undefined> {
     const begin = (): NamespaceRead => new NamespaceRead(this.context.stream, glob, options);
     for await (const namespaces of readInTurn(this.context, begin)) yield* namespaces;
   }
 
-  /** The cluster's members as one of them sees them. */
+  /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
     const { nodes } = await askInTurn(
       this.context,
@@ -272,76 +281,67 @@ export class FlotillaClient implements AsyncDisposable {
   }
 
   /**
-   * Lets a cluster that waits for founders which don't answer at `addresses` form without them. Resolves with its
-   * founders when it has. Rejects with INVALID_ARGUMENT where no node waits for them, and with QUORUM_AT_RISK where two
-   * clusters could come of it.
+   * Forms the cluster without the unreachable nodes at the given addresses and returns the founding members. Rejects
+   * with INVALID_ARGUMENT if no node is waiting for them, and with QUORUM_AT_RISK if two clusters could form.
    */
   async formCluster(without: readonly string[], options: CallOptions = {}): Promise<number[]> {
     return await formCluster(this.context, without, options);
   }
 
   /**
-   * Takes a member out of the cluster, for good. Resolves with the voters that are left. Rejects with QUORUM_AT_RISK
-   * where they could not go on.
+   * Permanently removes a cluster member and returns the remaining voters. Rejects with QUORUM_AT_RISK if too few of
+   * them are reachable.
    */
   async removeMember(actor: number, options: CallOptions = {}): Promise<number[]> {
     return await removeMember(this.context, actor, options);
   }
 
-  /**
-   * Hands leadership to `actor`, or to the node that can take it best. Resolves with the leader after that, where it is
-   * known.
-   */
+  /** Transfers leadership to `actor`, or to the best candidate. Returns the new leader, if known. */
   async transferLeadership(actor = 0, options: CallOptions = {}): Promise<number | undefined> {
     return await transferLeadership(this.context, actor, options);
   }
 
   /**
-   * Has a member lead nothing until {@link endDrain}, as before maintenance; its replicas stay. Resolves when it leads
-   * nothing, with the names of those streams that it goes on leading because no other member that may has a replica.
-   * Rejects with QUORUM_AT_RISK where no other member could lead, and with OUTCOME_UNKNOWN where it takes too long.
+   * Moves leadership away from a member until {@link endDrain}, for example before maintenance. Its replicas stay.
+   * Returns the streams that it still leads because no other eligible member has a replica. Rejects with QUORUM_AT_RISK
+   * if no other member can lead, and with OUTCOME_UNKNOWN on timeout.
    */
   async drainMember(actor: number, options: CallOptions = {}): Promise<string[]> {
     return await drainMember(this.context, { actorId: actor, end: false }, options);
   }
 
-  /** The member may lead again, and gets its share of that. */
+  /** Lets a drained member lead its share of the streams again. */
   async endDrain(actor: number, options: CallOptions = {}): Promise<void> {
     await drainMember(this.context, { actorId: actor, end: true }, options);
   }
 
-  /**
-   * Gives the members an even share of the streams, and of leading them. Resolves with what moves from then on; with
-   * `dryRun` nothing does.
-   */
+  /** Starts spreading replicas and leaders evenly and returns the moves. With `dryRun`, nothing moves. */
   async balanceStreams(options: BalanceOptions & CallOptions = {}): Promise<StreamMove[]> {
     return await balanceStreams(this.context, options);
   }
 
   /**
-   * Makes a stream of the cluster, and resolves once it takes events: `new FlotillaClient({ stream: name })` writes to
-   * it. Rejects with ALREADY_EXISTS where there is one of that name, and with OUTCOME_UNKNOWN where it may be there by
-   * now, or takes no events yet.
+   * Creates a stream and resolves once it accepts events. Use it with `new FlotillaClient({ stream: name })`. Rejects
+   * with ALREADY_EXISTS if the name is taken, and with OUTCOME_UNKNOWN if it may exist or is not ready yet.
+   * @example
+   * await client.createStream('orders', { replicas: 3 });
    */
   createStream(name: string, options: NewStreamOptions & CallOptions = {}): Promise<StreamSummary> {
     return createStream(this.context, name, options);
   }
 
-  /** All streams of the cluster, in the order in which they were made. */
+  /** Lists the cluster's streams in creation order. */
   async streams(options: CallOptions = {}): Promise<StreamSummary[]> {
     return await listStreams(this.context, options);
   }
 
-  /**
-   * Deletes a stream with all that it holds, for good. Its name is free then. Rejects with NOT_FOUND where there is
-   * none of that name.
-   */
+  /** Permanently deletes a stream and its data, freeing its name. Rejects with NOT_FOUND for an unknown stream. */
   async deleteStream(name: string, options: CallOptions = {}): Promise<void> {
     await deleteStream(this.context, name, options);
     if (name === this.context.stream) this.context.incarnation.forget();
   }
 
-  /** The stream, as one of the nodes knows it. */
+  /** Returns the stream's state and settings according to the responding node. */
   async stream(options: CallOptions = {}): Promise<StreamInfo> {
     const { stream } = this.context;
     return streamInfoFrom(
@@ -350,19 +350,17 @@ export class FlotillaClient implements AsyncDisposable {
   }
 
   /**
-   * Changes how much of the stream is kept, in force at once on a majority. What is absent stays as it is, `null` takes
-   * a bound away. Resolves with the stream as its leader knows it then; rejects with OUTCOME_UNKNOWN where that can't
-   * be said.
+   * Changes the stream's settings and returns its state once a majority has the change. Omitted settings are unchanged,
+   * and `null` removes a limit. Rejects with OUTCOME_UNKNOWN if the change cannot be confirmed.
+   * @example
+   * await client.setStream({ maxEvents: 1_000_000, maxBytes: null });
    */
   async setStream(changes: StreamChanges, options: CallOptions = {}): Promise<StreamInfo> {
     const request = { stream: this.context.stream, settings: streamChangesToProto(changes) };
     return streamInfoFrom(await askInTurn(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }));
   }
 
-  /**
-   * Ends reads with CANCELLED, waits until what was produced has its answers (each within its time-out), and
-   * disconnects.
-   */
+  /** Ends reads with CANCELLED, waits for pending appends to complete or time out, and disconnects. */
   async close(): Promise<void> {
     this.closing.abort();
     this.context.pool.close(clientClosed());

@@ -6,12 +6,12 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 
 const CLUSTER = proto.ClusterServiceDefinition;
 
-/** A member of the cluster, as the node that was asked sees it. */
+/** A cluster member's status according to the responding node. */
 export interface NodeStatus {
   readonly actorId: number;
-  /** HOST:PORT that others are told. */
+  /** The advertised HOST:PORT. */
   readonly address: string;
-  /** Undefined where the node could not be reached. */
+  /** Undefined if the node is unreachable. */
   readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | undefined;
   readonly term: number;
   readonly commitIndex: number;
@@ -20,16 +20,16 @@ export interface NodeStatus {
   readonly lag: number;
   readonly reachable: boolean;
   readonly version: string;
-  /** Streams that it has a replica of; role, term and log are those of `default`. */
+  /** The number of replicas on this node. The role, term and log fields describe the stream `default`. */
   readonly streams: number;
   readonly ledStreams: number;
-  /** Streams that it has a replica of and knows no leader of. */
+  /** The number of its replicas that have no known leader. */
   readonly leaderlessStreams: number;
-  /** What its replicas of all streams take on its disk. */
+  /** The disk space used by all its replicas. */
   readonly storedBytes: number;
-  /** It leads nothing, until its drain is ended. */
+  /** True while the member is drained of leadership. */
   readonly drained: boolean;
-  /** It has been gone for so long that others got its replicas of streams. */
+  /** True if the member was unreachable long enough for its replicas to move to other members. */
   readonly away: boolean;
 }
 
@@ -45,19 +45,19 @@ export function nodeStatusFrom(message: proto.NodeStatus): NodeStatus {
   return { ...message, role: ROLES[message.role] };
 }
 
-/** Where a stream moves. */
+/** A change in a stream's placement. */
 export interface StreamMove {
   readonly stream: string;
-  /** Actor ids of members that give their replica away, and of those that get one. */
+  /** The actor ids of the members that lose a replica. */
   readonly from: readonly number[];
   readonly to: readonly number[];
-  /** Equal to `leader` where that stays. */
+  /** Equal to `leader` if the leader does not change. */
   readonly formerLeader: number;
   readonly leader: number;
 }
 
 export interface BalanceOptions {
-  /** Nothing moves; the answer is what would. */
+  /** Return the planned moves without making them. */
   readonly dryRun?: boolean | undefined;
 }
 

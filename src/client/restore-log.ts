@@ -9,15 +9,15 @@ import { connected } from './connection/connected.js';
 import { KEEPALIVE } from './connection/connection-pool.js';
 import { type CallOptions, linkSignals, signalOf } from './connection/signals.js';
 
-/** The log of a stream, as `readLog` gives it out. */
+/** A stream's log, as returned by `readLog`. */
 export interface LogCopy {
   readonly checkpoint: Uint8Array;
-  /** Begins with the first each time that it is called: another node may have to be asked. */
+  /** Must restart at the first record on every call, because the restore may be retried on another node. */
   readonly records: () => AsyncIterable<readonly Pick<LogRecord, 'bytes'>[]>;
 }
 
 export interface RestoreLogOptions extends CallOptions {
-  /** How many nodes have it, up to 7. Default: 3, or as many as the cluster has. */
+  /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
   readonly replicas?: number | undefined;
 }
 

@@ -3,15 +3,15 @@ import type { EventId } from './event.js';
 import type { NamespaceFilter } from './glob.js';
 import { compileNamespaces } from './namespace-filter.js';
 
-/** Events that must not be in a stream for a batch to go in. */
+/** Selects events whose presence makes an append fail. */
 export interface ConditionTerms {
   /** Their namespace matches any of these, 1 to 16 … */
   readonly globs: readonly string[];
   /** … and none of these. */
   readonly exclude?: readonly string[] | undefined;
-  /** They have any of these types; empty: any at all. */
+  /** Event types to match. If empty, all types match. */
   readonly types?: readonly string[] | undefined;
-  /** They come behind this event; absent: wherever they are. */
+  /** Match only events after this one. Default: the whole stream. */
   readonly after?: EventId | undefined;
 }
 

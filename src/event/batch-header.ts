@@ -38,17 +38,17 @@ export const PROGRESS_FLAG = 1;
 /** The flag of a batch of which some events stand as dead letters, because they broke a schema. */
 export const DEAD_LETTERS_FLAG = 2;
 
-/** What tells a stream that it has a batch already that a producer sends a second time. */
+/** Identifies a batch so that the stream can deduplicate retries. */
 export interface ProducerStamp {
   /** 1 to 2^53 - 1; 0: the batch has no stamp. */
   readonly producer: number;
-  /** 1 for a producer without a name; a named one's epoch is raised whenever it is opened anew. */
+  /** 1 for an unnamed producer. A named producer's epoch increases each time it is opened. */
   readonly epoch: number;
   /** The number of the batch at its producer: 1, 2, 3 … */
   readonly sequence: number;
   /**
-   * Every batch of this producer stands behind this record. It goes with the first batch of a producer without a name
-   * to the leader, and is not stored. Absent: not known.
+   * A log index that precedes all of this producer's batches, if known. It is sent to the leader with an unnamed
+   * producer's first batch and is not stored.
    */
   readonly bornAfter?: LogIndex;
 }

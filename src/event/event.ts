@@ -2,7 +2,7 @@ import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArg
 import { checkNamespace } from './names.js';
 import { excerpt, utf8Length } from './text.js';
 
-/** Where an event stands in its stream, and which node took it in. */
+/** An event's position in its stream and the node that accepted it. */
 export interface EventId {
   readonly counter: Counter;
   readonly actor: ActorId;
@@ -48,7 +48,7 @@ export interface EventAttributes {
   readonly metadata?: ReadonlyMap<string, string> | undefined;
 }
 
-/** An event as a producer hands it in. */
+/** An event to append. */
 export interface NewEvent extends EventAttributes {
   readonly namespace: string;
   /** May be empty. */

@@ -7,9 +7,9 @@ import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './gl
  */
 export const NAME_END = '\0';
 
-/** Patterns of which a namespace matches one, and others of which it matches none. */
+/** Namespace globs to include and exclude. */
 export interface NamespaceTerms {
-  /** Without any: everything but the system's. */
+  /** If empty, matches all namespaces except system namespaces. */
   readonly globs?: readonly string[] | undefined;
   readonly exclude?: readonly string[] | undefined;
   readonly ignoreCase?: boolean | undefined;

@@ -23,7 +23,7 @@ import { nodeSecurityOf } from './node-security.js';
 import { observeHealing } from './observers.js';
 import { Watchdog } from './watchdog.js';
 
-/** A node as whoever started it sees it. */
+/** A handle to a running node. */
 export type RunningNode = Pick<
   NodeSupervisor,
   'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'

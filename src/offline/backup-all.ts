@@ -17,7 +17,7 @@ interface BackupList {
 
 export interface BackupAllOptions {
   readonly streams: readonly StreamSummary[];
-  /** Runs the backup of one stream with a client of it. */
+  /** Calls `run` with a client for the given stream. */
   readonly withClientOf: (
     stream: string,
     run: (client: Pick<FlotillaClient, 'readLog'>) => Promise<BackupRun>,
@@ -25,14 +25,14 @@ export interface BackupAllOptions {
   readonly directory: string;
 }
 
-/** What has become of one stream. */
+/** The result of backing up one stream. */
 export type StreamBackup =
   | ({ readonly stream: string } & BackupRun)
   | { readonly stream: string; readonly error: FlotillaError };
 
 /**
- * Backs streams up, one after the other, each into a folder of its own, or adds to that what is new. A stream that was
- * made anew has another folder than the one of its name before.
+ * Creates or updates a backup of each stream in turn, each in a separate subdirectory. A recreated stream gets a new
+ * subdirectory.
  */
 export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
   const { streams, withClientOf } = options;
@@ -60,10 +60,7 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
   await replaceCheckedFile(nodeDisk, join(parent, LIST), list);
 }
 
-/**
- * The backups of all streams that there were when the directory was written last; undefined where it is not one of all
- * streams.
- */
+/** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */
 export async function backupsIn(directory: string): Promise<{ path: string; replicas: number }[] | undefined> {
   const parent = resolve(directory);
   const list = await readCheckedFile<BackupList>(nodeDisk, join(parent, LIST));

@@ -38,7 +38,7 @@ export interface RecordsFile extends BackupFile {
 /** The manifest format of a backup that holds records of release a8c31cb. Release ad8c9e0 would misread them. */
 export const MIGRATED_MANIFEST = 2;
 
-/** What a backup consists of: what it does not name does not count. */
+/** Lists a backup's contents. Unlisted files are ignored. */
 export interface BackupManifest {
   /** Default: 1. */
   readonly format?: number;
@@ -48,9 +48,9 @@ export interface BackupManifest {
   readonly incarnation: string;
   /** When it was written, ISO 8601. */
   readonly takenAt: string;
-  /** Whether a majority confirmed that nothing acknowledged before was missing. */
+  /** True if a majority confirmed that the copy includes all previously acknowledged events. */
   readonly confirmed: boolean;
-  /** What the first record builds on: `before` of the checkpoint. */
+  /** The log position before the first record; equal to the checkpoint's `before`. */
   readonly begin: LogTail;
   readonly checkpoint: BackupFile;
   readonly files: readonly RecordsFile[];

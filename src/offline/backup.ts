@@ -16,14 +16,14 @@ import {
   tailOf,
 } from './backup-folder.js';
 
-/** What a backup holds. */
+/** Summarizes a backup's contents. */
 export interface BackupSummary extends Omit<BackupManifest, 'format' | 'begin' | 'checkpoint' | 'files'> {
   readonly directory: string;
-  /** Of the log entries that it holds; `lastIndex` is the commit index it was taken at. */
+  /** The first log index. `lastIndex` is the commit index at the time of the backup. */
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** Of the events that it holds; the last is below the first where it has none. */
+  /** The first event counter. It exceeds `lastCounter` if the backup has no events. */
   readonly firstCounter: number;
   readonly lastCounter: number;
   readonly files: number;
@@ -34,7 +34,7 @@ export interface BackupOptions {
   readonly client: Pick<FlotillaClient, 'readLog'>;
   readonly stream: string;
   readonly directory: string;
-  /** Called with how many bytes have come, and how far the copy is. */
+  /** Called with the bytes received and the current log position. */
   readonly onProgress?: (progress: {
     readonly bytes: number;
     readonly index: number;
@@ -42,7 +42,7 @@ export interface BackupOptions {
   }) => void;
 }
 
-/** What one run has added. */
+/** The result of one backup run. */
 export interface BackupRun {
   readonly backup: BackupSummary;
   readonly addedRecords: number;
@@ -50,10 +50,11 @@ export interface BackupRun {
 }
 
 /**
- * Backs up a stream while it is used, or adds to a backup what is new. Throws
- * INVALID_ARGUMENT where the directory holds anything else, and
- * POSITION_MISMATCH or POSITION_REMOVED where the stream does not continue the
- * backup.
+ * Creates or incrementally updates a backup of a live stream. Rejects with INVALID_ARGUMENT if the directory has other
+ * contents, and with POSITION_MISMATCH or POSITION_REMOVED if the stream does not continue the backup.
+ *
+ * @example
+ * await backUp({ client, stream: 'default', directory: '/backups/default' });
  */
 export async function backUp({ client, stream, directory, onProgress }: BackupOptions): Promise<BackupRun> {
   const path = resolve(directory);
@@ -97,7 +98,12 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
   }
 }
 
-/** Reads a backup whole. Damage is told of, each with its file; what can be read beside it is. */
+/**
+ * Reads a whole backup and reports each corrupt file.
+ *
+ * @example
+ * const { damages } = await verifyBackup('/backups/default');
+ */
 export async function verifyBackup(
   directory: string,
   onProgress?: (progress: { readonly bytes: number; readonly of: number }) => void,

@@ -23,36 +23,36 @@ import {
 import { type HeldNode, type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
-/** How far a dump goes: an event's counter, and its actor where that is said. */
+/** The last event of a dump: its counter and, optionally, its actor id. */
 export type DumpEnd = Pick<EventId, 'counter'> & Partial<EventId>;
 
 export interface DumpOptions extends StoppedNodeAddress {
-  /** Its name, or its group, which is found without the catalogue. */
+  /** The stream's name, or its Raft group id, which does not need the catalogue. */
   readonly stream: string | GroupId;
-  /**
-   * Without it: as far as the node knew its log to be committed. With it also beyond that: whoever says it knows
-   * better.
-   */
+  /** The last event, which may be past the node's commit index. Default: the last event known to be committed. */
   readonly through: DumpEnd | undefined;
 }
 
 export interface DumpSink {
   begin(stream: { readonly incarnation: string }): Promise<void>;
-  /** Resolves with whether more is wanted. */
+  /** Resolves with false to stop the dump. */
   events(events: readonly EventJson[]): Promise<boolean>;
 }
 
-/** What a dump says of events that the node did not know to be committed. */
+/** Reports on events past the node's commit index. */
 export interface DumpedEnd {
-  /** Some went out, because `through` asked for them. */
+  /** True if `through` included such events. */
   readonly beyondCommit: boolean;
-  /** There are some that did not. */
+  /** True if such events were omitted. */
   readonly leftOut: boolean;
 }
 
 /**
- * Reads a stopped node's copy of a stream, verified record by record, and changes nothing. Throws DATA_LOSS at the
- * first thing that is not what was written, INVALID_ARGUMENT where there is no such node, and where it runs.
+ * Reads and verifies a stopped node's replica without changing it. Rejects with DATA_LOSS at the first corruption, and
+ * with INVALID_ARGUMENT if the node is missing or running.
+ *
+ * @example
+ * await dumpNode({ dataDir: './data', actor: 1, stream: 'default', through: undefined }, sink);
  */
 export async function dumpNode({ stream, through, ...node }: DumpOptions, sink: DumpSink): Promise<DumpedEnd> {
   return await withStoppedStream({ ...node, stream }, async (log, commitIndex) => {
@@ -139,7 +139,7 @@ async function firstDelivered(log: StreamLog, commitIndex: LogIndex): Promise<Co
   return state.begin.firstCounter;
 }
 
-/** Throws where a dump ends before the event that it was to end with. */
+/** Throws if a dump ended before the requested event. */
 export function requireReached(through: DumpEnd | undefined, lastCounter: number): void {
   if (through === undefined || lastCounter >= through.counter) return;
   throw new FlotillaError(
@@ -157,7 +157,7 @@ function eventsBetween(record: LogRecord, firstCounter: Counter, through: DumpEn
 
 const EVERYTHING = compileFilter({});
 
-/** An end that names another actor than its event has is of another history. */
+/** Throws if the event's actor id differs from the requested one, which indicates a different history. */
 export function requireSameActor(through: DumpEnd | undefined, id: EventId): void {
   if (through?.actor === undefined || through.counter !== id.counter || through.actor === id.actor) return;
   throw new FlotillaError(

@@ -51,32 +51,32 @@ import {
  * again from step 2.
  */
 
-/** What a survivor holds, and whom its recovery gives up. */
+/** A surviving node's data and the members that recovery would remove. */
 export interface Survivor {
   readonly actorId: number;
   readonly directory: string;
   readonly clusterId: string;
   /** The other members, as far as this node knows. */
   readonly others: readonly { readonly actorId: number; readonly address: string }[];
-  /** Undefined where a recovery was begun and has not ended: half of the logs are the new cluster's. */
+  /** Undefined after an interrupted recovery, when some logs already belong to the new cluster. */
   readonly streams: readonly SurvivingStream[] | undefined;
-  /** Streams of the cluster of which it has no replica: the new cluster lacks them. Not known once begun. */
+  /** Streams that recovery loses because this node has no replica. Unknown once recovery has started. */
   readonly lostStreams: readonly LostStream[];
 }
 
 export interface LostStream {
   readonly stream: string;
-  /** The members that were to have it. */
+  /** The members assigned a replica. */
   readonly actorIds: readonly number[];
 }
 
 export interface SurvivingStream {
   readonly stream: string;
   readonly incarnation: string;
-  /** The survivor with the highest last term, and of those the highest last index, holds most. */
+  /** The most up-to-date survivor has the highest last term or, in a tie, the highest last index. */
   readonly lastTerm: number;
   readonly lastIndex: number;
-  /** Up to here this node knows that the entries were committed; those above may be, too. */
+  /** The last index known to be committed. Later entries may also be committed. */
   readonly commitIndex: number;
   /** Counter of the last event, 0 for none. */
   readonly lastCounter: number;
@@ -91,8 +91,11 @@ export interface SurvivorOptions extends StoppedNodeAddress {
 }
 
 /**
- * What a stopped node holds, verified as a start does it; nothing of it is
- * changed. Throws INVALID_ARGUMENT where there is no such node, or it runs.
+ * Previews a recovery without changing anything, using the same checks as startup. Rejects with INVALID_ARGUMENT if the
+ * node is missing or running.
+ *
+ * @example
+ * const { streams, lostStreams } = await inspectSurvivor({ dataDir: './data', actor: 1 });
  */
 export async function inspectSurvivor(options: SurvivorOptions): Promise<Survivor> {
   await survivorFolder(options);
@@ -107,10 +110,12 @@ export async function inspectSurvivor(options: SurvivorOptions): Promise<Survivo
 }
 
 /**
- * Makes a stopped node the only member of a new cluster, with all events that it
- * holds. Resolves with what it holds then. Throws INVALID_ARGUMENT, and changes
- * nothing, where that makes no sense. An interrupted recovery goes on with the
- * cluster id that it began with.
+ * Makes a stopped node the only member of a new cluster, keeping all its events, and returns its new state. Rejects
+ * with INVALID_ARGUMENT, without changes, if recovery does not apply to the node. An interrupted recovery resumes with
+ * its original cluster id.
+ *
+ * @example
+ * await recoverSurvivor({ dataDir: './data', actor: 1 });
  */
 export async function recoverSurvivor(
   options: SurvivorOptions,

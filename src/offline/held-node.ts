@@ -7,7 +7,7 @@ import { nodePathOf } from '../storage/directory/index.js';
 import type { DiskDatabase } from '../storage/disk/index.js';
 import { isThere, lockDirectory, openLevelDatabase, withMirror, withOriginalPath } from '../storage/level/index.js';
 
-/** Which node is meant; it must not run. */
+/** Identifies a stopped node. */
 export interface StoppedNodeAddress {
   readonly dataDir: string;
   readonly actor: number;

@@ -31,11 +31,11 @@ import { contentOf, type Found, type FoundSegment, viewGroup } from './group-vie
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { SegmentScan } from './segment-scan.js';
 
-/** What a stopped node's folder holds, as its small files and the open segments tell. */
+/** A summary of a stopped node's directory, based on its metadata files and open segments. */
 export interface InspectedNode {
   readonly path: string;
   readonly actor: ActorId;
-  /** In words, where it can't be read. */
+  /** An error description if the identity is unreadable. */
   readonly identity: ShownIdentity | string;
   readonly groups: readonly InspectedGroup[];
   readonly bytes: number;
@@ -43,7 +43,7 @@ export interface InspectedNode {
 
 export interface InspectedGroup {
   readonly group: GroupId;
-  /** What runs on it, by the catalogue; undefined for the cluster's own group, and where that can't be read. */
+  /** The stream's name. Undefined for the cluster's own Raft group or if the catalogue is unreadable. */
   readonly stream: string | undefined;
   readonly incarnation: string | undefined;
   readonly hardState: HardState | string;
@@ -51,23 +51,23 @@ export interface InspectedGroup {
   /** The latest in the log. */
   readonly membership: InspectedMembership | undefined;
   readonly segments: readonly InspectedSegment[];
-  /** The last record, where a crash has left it only in the node's journal. */
+  /** The last record's index, if a crash left it only in the journal. */
   readonly journaledThrough?: LogIndex;
 }
 
 export interface InspectedSegment {
   readonly sequence: number;
-  /** `ahead`: made for what comes next, and empty. */
+  /** `ahead` is an empty segment created in advance. */
   readonly state: 'sealed' | 'open' | 'ahead' | 'damaged';
-  /** What is wrong, of a damaged one. */
+  /** Describes the corruption, if any. */
   readonly why?: string | undefined;
-  /** None where it is empty. */
+  /** Absent if the segment is empty. */
   readonly records?: { readonly from: LogIndex; readonly to: LogIndex } | undefined;
   readonly counters?: { readonly from: Counter; readonly to: Counter } | undefined;
   readonly terms?: { readonly from: Term; readonly to: Term } | undefined;
-  /** None before record 1, and where it was not due yet. */
+  /** Absent before record 1 or if no checkpoint was due yet. */
   readonly checkpoint?: InspectedCheckpoint | undefined;
-  /** On disk, all files of it. */
+  /** The total size of its files. */
   readonly bytes: number;
 }
 
@@ -76,13 +76,16 @@ export interface InspectedCheckpoint {
   readonly index: LogIndex;
   readonly term: Term;
   readonly sound: boolean;
-  /** What is wrong, where it is not. */
+  /** Describes the corruption, if any. */
   readonly why?: string;
 }
 
 /**
- * Looks at a stopped node and changes nothing. Of sealed segments only headers and footers are read: {@link verifyNode}
- * reads all.
+ * Summarizes a stopped node without changing it. It reads only the headers and footers of sealed segments; use
+ * {@link verifyNode} for a full check.
+ *
+ * @example
+ * const { groups } = await inspectNode({ dataDir: './data', actor: 1 });
  */
 export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNode> {
   return await withHeldNode(node, async (held) => {
@@ -105,7 +108,7 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
   });
 }
 
-/** Without the keys: what is shown must not let anybody pass for this node. */
+/** A node's identity without the keys that would allow impersonating it. */
 export type ShownIdentity = Omit<NodeIdentity, 'secret' | 'predecessor'> & {
   readonly format: number;
   readonly predecessor?: Omit<Predecessor, 'secret'>;

@@ -14,17 +14,20 @@ export interface RestoreIntoOptions {
   readonly backupDirectory: string;
   /** The name of the new stream. */
   readonly stream: string;
-  /** How many nodes have it; absent: 3, or as many as there are. */
+  /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
   readonly replicas?: number | undefined;
-  /** Absent: everything. */
+  /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
   /** Called with the counter of the last event that is sent. */
   readonly onProgress?: (lastCounter: number) => void;
 }
 
 /**
- * Makes of a backup a new stream of a running cluster. Throws INVALID_ARGUMENT where the point is not in the backup,
- * DATA_LOSS where that is damaged, and as `FlotillaClient.restoreLog` does.
+ * Restores a backup as a new stream in a running cluster. Rejects with INVALID_ARGUMENT if the restore point is not in
+ * the backup, with DATA_LOSS if the backup is corrupt, and otherwise like `FlotillaClient.restoreLog`.
+ *
+ * @example
+ * await restoreInto({ client, backupDirectory: '/backups/orders', stream: 'orders-copy' });
  */
 export async function restoreInto(options: RestoreIntoOptions): Promise<RestoredLog> {
   const { client, stream, replicas, point, onProgress } = options;

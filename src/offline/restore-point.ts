@@ -3,7 +3,7 @@ import { type EventId, formatEventId, type StoredBatch } from '../event/index.js
 import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
 import { type BackupFolder, tailOf } from './backup-folder.js';
 
-/** Up to where a log is restored. */
+/** The last event or time to restore. */
 export type RestorePoint =
   /** Through the batch that holds this event. */
   | { readonly kind: 'event'; readonly counter: number; readonly id?: EventId | undefined }

@@ -37,17 +37,17 @@ export interface RestoreOptions {
    * @deprecated A node announces its address when it starts.
    */
   readonly address?: string | undefined;
-  /** Absent: everything. */
+  /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
   /** Called with the counter of the last event that is written. */
   readonly onProgress?: (lastCounter: number) => void;
-  /** What the node's directory is on. Default: {@link nodeDisk}. */
+  /** The file system to write to. Default: {@link nodeDisk}. */
   readonly disk?: Disk;
   /** Default: `defaultSegmentBytes()`. */
   readonly segmentBytes?: number;
 }
 
-/** A node that was made of backups. */
+/** A node restored from a backup. */
 export interface Restored extends DeprecatedRestoredFields {
   readonly directory: string;
   readonly clusterId: string;
@@ -76,13 +76,17 @@ interface Source {
 type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly clusterId: string } };
 
 /**
- * Makes of a backup the only member of a new cluster: the records as they were, then a membership of this node alone,
- * in a later term. All is made in a folder that no start looks at, and gets the node's name when it is complete: a
- * crash leaves no node, or the restored one. What a crash left is made anew. The backup of one stream becomes the
- * stream `default`; of all streams, each has its name.
+ * Restores a backup as the only member of a new cluster. It copies the records unchanged, then adds a single-node
+ * membership in a later term. The directory is renamed into place when complete, so a crash leaves no partial node and
+ * you can run the restore again.
  *
- * Throws INVALID_ARGUMENT where the node's folder is there already or the point is not in the backup, DATA_LOSS where
- * the backup is damaged.
+ * A single-stream backup becomes the stream `default`. A backup of all streams keeps their names.
+ *
+ * Rejects with INVALID_ARGUMENT if the node's directory exists or the restore point is not in the backup, and with
+ * DATA_LOSS if the backup is corrupt.
+ *
+ * @example
+ * await restoreFrom({ backupDirectory: '/backups/default', dataDir: './data', actor: 1 });
  */
 export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const { dataDir, disk = nodeDisk } = options;

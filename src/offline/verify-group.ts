@@ -13,10 +13,10 @@ import type { LogTail } from '../wire/index.js';
 import { contentOf, type FoundSegment, type FoundSlots, type GroupView } from './group-view.js';
 import { SegmentScan } from './segment-scan.js';
 
-/** Something on disk that is not what was written. */
+/** Corrupt or missing data on disk. */
 export interface Damage {
   readonly file: string;
-  /** The records that are concerned, where it is records. */
+  /** The affected records, if any. */
   readonly records?: { readonly from: LogIndex; readonly to: LogIndex };
   readonly what: string;
   /** What to do about it. */
@@ -24,9 +24,8 @@ export interface Damage {
 }
 
 /**
- * `start`: the next start repairs it from what is left. `refetch`: the node
- * serves the rest, and what is damaged is another member's to give.
- * `replace`: the node can't be trusted with a vote any more.
+ * `start`: the next start repairs it locally. `refetch`: the node serves its intact data and fetches the rest from
+ * another member. `replace`: the node can no longer vote safely.
  */
 export type Remedy = 'start' | 'refetch' | 'replace';
 
@@ -37,11 +36,11 @@ export interface VerifiedGroup {
   readonly events: number;
   readonly bytes: number;
   readonly damages: readonly Damage[];
-  /** What a crash may leave and the next start removes. */
+  /** Leftovers from a crash that the next start removes. */
   readonly notes: readonly string[];
 }
 
-/** Told now and then how much has been read. */
+/** Called periodically with the progress. */
 export type OnProgress = (progress: { readonly file: string; readonly records: number }) => void;
 
 /** Checks everything that one group has on disk; see {@link verifyNode}. */

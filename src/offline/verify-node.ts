@@ -26,21 +26,23 @@ import { viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
 
-/** What was found in one node's folder. */
+/** The result of verifying a node's directory. */
 export interface Verification {
   readonly path: string;
   readonly actor: ActorId;
   readonly groups: readonly VerifiedGroup[];
-  /** All of them, those of the groups included. */
+  /** All corruption found, including that in Raft groups. */
   readonly damages: readonly Damage[];
-  /** No damage, but worth knowing. */
+  /** Findings that are not corruption. */
   readonly notes: readonly string[];
 }
 
 /**
- * Reads everything that a stopped node has on disk and names all that is not
- * what was written: every record, header, footer, marker, hard state, and how
- * they fit together. Changes nothing.
+ * Checks every record, header, footer, marker and hard state of a stopped node, and their consistency. It reports all
+ * corruption and changes nothing.
+ *
+ * @example
+ * const { damages } = await verifyNode({ dataDir: './data', actor: 1 });
  */
 export async function verifyNode(
   node: StoppedNodeAddress,

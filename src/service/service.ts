@@ -45,9 +45,8 @@ export interface ServiceObserver {
 }
 
 /**
- * Everything that a node does for its callers, without a transport: doors such as src/grpc map their messages to it,
- * and an embedding program calls it as it is. Each use case takes the caller first and asks `authorize` before it does
- * anything. What is refused is a FlotillaError.
+ * A node's transport-independent API, used by gRPC, HTTP and embedding programs. Each operation takes the caller as its
+ * first argument, authorizes it before acting, and fails with a FlotillaError.
  */
 export class Service {
   readonly events: EventUseCases;
@@ -58,13 +57,13 @@ export class Service {
   readonly groups: GroupUseCases;
   readonly channels: ChannelUseCases;
   readonly webhooks: WebhookUseCases;
-  /** What other nodes pass on to this one. */
+  /** Handles calls forwarded by other nodes. */
   readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
   readonly access: AccessUseCases;
   readonly tokens: TokenUseCases;
   readonly status: StatusUseCases;
-  /** What it takes in of producers, which ends with {@link Intake.drain}. */
+  /** Accepts batches from producers until {@link Intake.drain}. */
   readonly intake: Intake;
 
   constructor(options: ServiceOptions) {

@@ -37,17 +37,20 @@ export interface LoggingOptions {
 
 export interface Logging {
   logger(module: LogModule): Logger;
-  /** The last line of a process that is about to end; what can be written is written when it returns. */
+  /** Logs a final message before the process exits, and flushes synchronously as far as possible. */
   fatal(fields: Record<string, unknown>, message: string): void;
   /** Resolves when everything is written, at the latest after LIMITS.logFlushMs. */
   flush(): Promise<void>;
-  /** Opens a log file anew, after it was moved. Throws where it can't be opened; the old one then stays in use. */
+  /** Reopens the log file after rotation. On failure, it throws and keeps using the old file. */
   reopen(): void;
 }
 
 /**
- * A line is one JSON object: `time` (ISO 8601 UTC), `level`, `module`, `actor`,
- * the fields, `msg`. Throws where the log file can't be opened.
+ * Creates a node's loggers. Each line is a JSON object with `time` (ISO 8601 UTC), `level`, `module`, `actor`, any
+ * additional fields and `msg`. Throws if the log file cannot be opened.
+ *
+ * @example
+ * const logging = createLogging({ levels: config.logLevels, destination: config.logDestination, actor: 1 });
  */
 export function createLogging({ levels, destination, actor, onDrop }: LoggingOptions): Logging {
   const sink = new LogSink(targetOf(destination), onDrop);

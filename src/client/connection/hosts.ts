@@ -1,7 +1,7 @@
 import { type FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkText, checkTexts } from '../arguments.js';
 
-/** The port of a host that names none. */
+/** The port used when a host does not specify one. */
 export const DEFAULT_PORT = 3000;
 
 /**
@@ -66,7 +66,7 @@ export class Hosts {
   }
 }
 
-/** `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` as HOST:PORT. Throws INVALID_ARGUMENT, which names what is wrong. */
+/** Normalizes `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` to HOST:PORT, or throws INVALID_ARGUMENT. */
 export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): string {
   const refused = (why: string): FlotillaError =>
     invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);

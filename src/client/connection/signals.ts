@@ -2,11 +2,11 @@ import { FlotillaError } from '../../base/index.js';
 import { checkOptions } from '../arguments.js';
 import type { MultiplexedCall } from './multiplexed-call.js';
 
-/** What every call takes. */
+/** Options that every call accepts. */
 export interface CallOptions {
   /**
-   * Ends the call with CANCELLED. It takes nothing back: a change that was sent may still be made. What was produced
-   * rejects with OUTCOME_UNKNOWN then, and with CANCELLED where it was certainly not appended.
+   * Aborts the call with CANCELLED. A change that was already sent may still take effect. An aborted append rejects
+   * with CANCELLED only if it was definitely not appended, and otherwise with OUTCOME_UNKNOWN.
    */
   readonly signal?: AbortSignal | undefined;
 }

@@ -18,17 +18,17 @@ import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions,
 const GROUP = proto.GroupServiceDefinition;
 
 export interface RunOptions<Out = Event, In = EventInput> {
-  /** So many events are with the handler at once. Default: 16. */
+  /** The maximum number of concurrent handler calls. Default: 16. */
   readonly concurrency?: number | undefined;
-  /** Ends it, once the events that are with the handler are answered for. */
+  /** Stops the consumer once the events being handled are settled. */
   readonly signal?: AbortSignal | undefined;
-  /** The handler has thrown: the event comes again. Without it the process warns of the first failure. */
+  /** Called when the handler throws; the event is redelivered. By default, the first failure emits a warning. */
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
 
 const CONCURRENCY = 16;
 
-/** A consumer group: its members, in any number of processes, share the events that it gets. */
+/** A consumer group shares events among consumers in any number of processes, with at-least-once delivery. */
 export class ConsumerGroup<Out = Event, In = EventInput> {
   readonly name: string;
   private readonly context: ClientContext;
@@ -45,7 +45,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     this.form = form;
   }
 
-  /** Makes the group where it is not there. Rejects with ALREADY_EXISTS where it has other settings. */
+  /** Creates the consumer group if it does not exist. Rejects with ALREADY_EXISTS if its settings differ. */
   async create(options: CallOptions = {}): Promise<GroupInfo> {
     const { stream, incarnation } = this.context;
     const start = startOf(this.options.start, incarnation.first);
@@ -53,58 +53,67 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return infoOf(await askInTurn(this.context, GROUP, 'createGroup', request, repeatable(options)));
   }
 
+  /** Returns the consumer group's settings and progress. */
   async info(options: CallOptions = {}): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
     const asking = { isRead: true, signal: signalOf(options) };
     return infoOf(await askInTurn(this.context, GROUP, 'getGroup', request, asking));
   }
 
-  /** Changes settings; what is absent stays as it is. Members join again by themselves. */
+  /** Changes the given settings. Consumers rejoin automatically. */
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
     checkOptions(changes, { order: 'string' }, 'changes');
     const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
     return infoOf(await askInTurn(this.context, GROUP, 'setGroup', request, repeatable(options)));
   }
 
-  /** Sets the group back, or on; members go on from there. */
+  /**
+   * Moves the consumer group to another position, from which its consumers continue.
+   *
+   * @example
+   * await client.group('billing').reset('beginning');
+   */
   async reset(start: GroupStart, options: CallOptions = {}): Promise<GroupInfo> {
     const { stream, incarnation } = this.context;
     const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
     return infoOf(await askInTurn(this.context, GROUP, 'resetGroup', request, repeatable(options)));
   }
 
-  /** Its members end with NOT_FOUND. */
+  /** Deletes the consumer group. Its consumers fail with NOT_FOUND. */
   async delete(options: CallOptions = {}): Promise<void> {
     const request = { stream: this.context.stream, name: this.name };
     await askInTurn(this.context, GROUP, 'deleteGroup', request, { signal: signalOf(options) });
   }
 
-  /** Events that were given up, in the order in which they were parked. */
+  /** Lists parked events, earliest parked first. */
   parked(selection: ParkedOptions = {}): AsyncGenerator<ParkedEvent, void, undefined> {
     return parkedEvents(this.context, this.name, selection);
   }
 
   /**
-   * Gives parked events to the group again, as if for the first time, and resolves with how many. Where that fails with
-   * an `uncertain` error, ask again: none comes twice.
+   * Redelivers parked events with a fresh attempt count and returns their number. It is safe to retry after an
+   * `uncertain` error: no event is replayed twice.
    */
   async replayParked(selection: UnparkOptions = {}): Promise<number> {
     return await unpark(this.context, this.name, 'replayParked', selection);
   }
 
-  /** Gives parked events up for good, and resolves with how many. */
+  /** Permanently drops parked events and returns their number. */
   async dropParked(selection: UnparkOptions = {}): Promise<number> {
     return await unpark(this.context, this.name, 'dropParked', selection);
   }
 
   /**
-   * Makes this process a member, and the group where it is not there. Each event goes to `handler`: when that is done,
-   * the event is, too; where it throws, the event comes again after a pause, to any member. What the handler has
-   * answered for by itself stays as it said.
+   * Joins the consumer group, creating it if needed, and calls `handler` for each event. The event is acknowledged when
+   * the handler completes. If it throws, the event is redelivered to any consumer after a backoff. A handler can also
+   * settle the delivery itself.
    *
-   * Resolves once `signal` has ended it, and the handler is done; else it goes on through every change of the leader.
-   * Rejects where the group or its stream is deleted, also where that is made anew, where the group has other
-   * settings, when the client is closed, and with what `onFailure` throws.
+   * Continues through leader changes, and resolves once `signal` is aborted and the handlers have finished. Rejects if
+   * the group or stream is deleted (even if recreated), the group's settings differ, the client is closed or
+   * `onFailure` throws.
+   *
+   * @example
+   * await client.group('billing', { glob: '/orders/*' }).run(({ event }) => charge(event.json()));
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
@@ -127,9 +136,11 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 
   /**
-   * Makes this process a member like {@link run}, and hands out one event after another. One is acknowledged when the
-   * loop asks for the next. A loop that is left, by an error as by `break`, gives its event back, unless that was
-   * answered for: it comes again after a pause.
+   * Joins like {@link run} and yields one delivery at a time. Requesting the next one acknowledges the previous one. If
+   * the loop exits through `break` or an error, an unsettled event is redelivered after a backoff.
+   *
+   * @example
+   * for await (const { event } of client.group('billing').deliveries()) await charge(event.json());
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
     checkOptions(options, { signal: 'signal' });

@@ -3,12 +3,9 @@ import { linkSignals } from '../connection/signals.js';
 import type { Delivery } from './delivery.js';
 
 export interface LoopOptions {
-  /**
-   * So many further events may wait in this process while the loop has one. Their time for an answer runs already.
-   * Default: 1.
-   */
+  /** The number of additional events to buffer. Their acknowledgement timeout runs while they wait. Default: 1. */
   readonly prefetch?: number | undefined;
-  /** Ends the loop where it asks for the next event. */
+  /** Ends the loop when it requests the next event. */
   readonly signal?: AbortSignal | undefined;
 }
 

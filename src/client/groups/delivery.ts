@@ -6,9 +6,9 @@ import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
 
-/** What becomes of an event that a member could not deal with. */
+/** Options for redelivering an event. */
 export interface RetryOptions extends CallOptions {
-  /** It comes again after so long, to any member. Default: as the group's back-off says. */
+  /** The delay before redelivery to any consumer. Default: the consumer group's backoff. */
   readonly afterMs?: number | undefined;
 }
 
@@ -29,13 +29,13 @@ export interface Answers {
 }
 
 /**
- * An event that a group has given to this member, until that answers for it. Each answer resolves when it is committed;
- * it rejects with DELIVERY_EXPIRED where the event is not with this member any more.
+ * An event that this consumer holds until it settles it. Each method resolves once its result is committed, or rejects
+ * with DELIVERY_EXPIRED if the consumer no longer holds the event.
  */
 export class Delivery<Out = Event, In = EventInput> {
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** An answer was given, and not refused. */
+  /** True if a settlement was sent and has not been rejected. */
   isSettled = false;
   private readonly answers: Answers;
   private readonly id: number;
@@ -52,28 +52,33 @@ export class Delivery<Out = Event, In = EventInput> {
     this.form = form;
   }
 
-  /** In a group of a typed client it throws UNEXPECTED_EVENT where the event isn't what was defined. */
+  /** The event. With a typed client, throws UNEXPECTED_EVENT if it does not match its definition. */
   get event(): Out {
     this.decoded ??= this.form.decode(this.source);
     return this.decoded;
   }
 
-  /** It is done: it never comes again. */
+  /** Marks the event as processed, so it is not redelivered. */
   acknowledge(options?: CallOptions): Promise<void> {
     return this.settle(() => this.answers.acknowledge(this.id), options);
   }
 
-  /** It could not be dealt with now. */
+  /**
+   * Returns the event for redelivery.
+   *
+   * @example
+   * await delivery.retry({ afterMs: 5000 });
+   */
   retry(options: RetryOptions = {}): Promise<void> {
     return this.settle(() => this.answers.refuse(this.id, options), options);
   }
 
-  /** It can't be dealt with at all: a copy of it is kept below `/$parked/GROUP`, with the reason. */
+  /** Stops delivering the event and stores a copy with the reason under `/$parked/GROUP`. */
   park(reason: string, options?: CallOptions): Promise<void> {
     return this.settle(() => this.answers.refuse(this.id, { parkedFor: reason }), options);
   }
 
-  /** It takes longer: the member holds it for another time-out. */
+  /** Restarts the acknowledgement timeout. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
     requireUnstopped(signal);
@@ -81,8 +86,11 @@ export class Delivery<Out = Event, In = EventInput> {
   }
 
   /**
-   * Acknowledges it and appends what came of it in one step: both, or neither. So an event is answered once, however
-   * often it was delivered. The events name it as their parent, unless they have another.
+   * Atomically acknowledges the event and appends `events`, so redeliveries cannot duplicate the response. Their parent
+   * defaults to the delivered event.
+   *
+   * @example
+   * await delivery.respond([{ namespace: '/invoices/7', data: { total: 42 } }]);
    */
   async respond(events: readonly In[], options?: AppendOptions): Promise<Receipt> {
     const { id, attempt, source: event } = this;

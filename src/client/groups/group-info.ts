@@ -3,30 +3,30 @@ import type { proto } from '../../wire/index.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import { ORDERS } from './group-options.js';
 
-/** A member of a group, as the leader of the stream has it. */
+/** A connected consumer, as reported by the stream's leader. */
 export interface GroupMember {
-  /** IP:PORT that it is connected from. */
+  /** The consumer's IP:PORT. */
   readonly address: string;
-  /** Events that it holds. */
+  /** The number of delivered events that are not yet settled. */
   readonly inFlight: number;
 }
 
-/** A group as the leader of its stream has it, with its settings by the names that the options have. */
+/** A consumer group's settings and progress, as reported by the stream's leader. */
 export interface GroupInfo extends FilterInfo {
   readonly name: string;
-  /** Raised whenever the group is set back. */
+  /** Increases each time the consumer group is reset. */
   readonly generation: number;
-  /** Events behind the group's position, whether they concern it or not, and parked ones that come again. */
+  /** The number of events after the group's position, matching or not, plus parked events being replayed. */
   readonly lag: number;
-  /** Events that members hold. */
+  /** The number of delivered events that are not yet settled. */
   readonly inFlight: number;
   readonly members: readonly GroupMember[];
   readonly acknowledged: number;
-  /** Attempts that have failed, behind which the event came again. */
+  /** The number of failed attempts that led to a redelivery. */
   readonly redelivered: number;
   /** Events that are parked now. */
   readonly parked: number;
-  /** Events that retention took before they were settled. */
+  /** The number of events that retention deleted before they were settled. */
   readonly skipped: number;
   readonly order: 'namespace' | 'all' | 'none';
   readonly ackTimeoutMs: number;

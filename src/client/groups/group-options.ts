@@ -6,8 +6,8 @@ import { timeOf } from '../read/bounds.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
 
 /**
- * Where a group begins, or is set back to: with the first event that there is, behind the last, behind one of them, or
- * with the first one that was appended at a time or later.
+ * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
+ * appended at or after a time.
  */
 export type GroupStart =
   | 'beginning'
@@ -16,23 +16,23 @@ export type GroupStart =
   /** A number is UTC milliseconds. */
   | { readonly since: Date | number };
 
-/** What a group gets, and how. What is absent has its default. */
+/** A consumer group's filter and delivery settings. */
 export interface GroupOptions extends FilterOptions {
   /**
-   * `namespace` (default): events of one namespace one after another; `all`: one at a time, in the order of the stream;
-   * `none`: to any member, as fast as it goes.
+   * `namespace` (default) delivers each namespace's events one at a time. `all` delivers one event at a time in stream
+   * order. `none` delivers concurrently in any order.
    */
   readonly order?: 'namespace' | 'all' | 'none' | undefined;
-  /** Where a group that is not there yet begins. Default: `beginning`. */
+  /** The start position of a new consumer group. Default: `beginning`. */
   readonly start?: GroupStart | undefined;
-  /** An event that was not answered for within this time comes to another member. Default: 30 s. */
+  /** An event that is not settled within this time is redelivered. Default: 30 s. */
   readonly ackTimeoutMs?: number | undefined;
-  /** An event that was delivered so often in vain is parked. Default: 20. */
+  /** An event is parked after this many failed deliveries. Default: 20. */
   readonly maxDeliveries?: number | undefined;
-  /** The pause before the second attempt (default: 1 s), which doubles with each up to `backoffMaxMs` (5 min). */
+  /** The first retry delay (default: 1 s). It doubles with each attempt, up to `backoffMaxMs` (5 min). */
   readonly backoffMs?: number | undefined;
   readonly backoffMaxMs?: number | undefined;
-  /** Members hold at most so many events (default, and the most: 65,536), and each of them so many (1,000). */
+  /** The limit on unsettled events per group (default and maximum: 65,536). The per-consumer default is 1,000. */
   readonly maxInFlight?: number | undefined;
   readonly maxInFlightPerMember?: number | undefined;
 }

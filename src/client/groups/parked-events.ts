@@ -11,30 +11,30 @@ import { filterOf } from '../read/filter-options.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
-/** Which of the events that a group has parked: all, where nothing is said. */
+/** Selects parked events. By default, all are selected. */
 export interface ParkedOptions {
-  /** The namespaces that the events had: a pattern, or any of several. */
+  /** One or more globs, matched against the events' original namespaces. */
   readonly glob?: string | readonly string[] | undefined;
-  /** So many, from the first on; none or 0: no limit. */
+  /** The maximum number of results. Omit it or use 0 for no limit. */
   readonly limit?: number | undefined;
-  /** Ends it with CANCELLED. */
+  /** Aborts the call with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface UnparkOptions extends ParkedOptions {
-  /** Change nothing, and say how many it would be. */
+  /** Only count the matching events. */
   readonly dryRun?: boolean | undefined;
 }
 
-/** An event that the members of a group could not deal with. */
+/** An event that a consumer group failed to process. */
 export interface ParkedEvent {
-  /** As the group got it. */
+  /** The original event. */
   readonly event: Event;
-  /** That were made in vain. */
+  /** The number of failed attempts. */
   readonly attempts: number;
   readonly reason: string;
   readonly parkedAt: Date;
-  /** The event below `/$parked/GROUP` that is its copy. */
+  /** The id of its copy under `/$parked/GROUP`. */
   readonly copyId: string;
 }
 

@@ -9,23 +9,23 @@ import {
 import { checkOptions, checkText, checkTexts } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 
-/** The newest event that a caller knows of a namespace. */
+/** The expected last event of a namespace. */
 export interface ExpectedLast {
   readonly namespace: string;
-  /** 25 digits, or `counter.actor`; `null`: there is none yet. */
+  /** 25 digits or `counter.actor`, or `null` to expect an empty namespace. */
   readonly id: string | null;
 }
 
 /**
- * What must hold for events to be appended. Of two appends that exclude each other exactly one goes in; the other one
- * rejects with CONDITION_FAILED, which names the newest event in its way.
+ * Conditions for an append. If two appends conflict, exactly one succeeds. The other rejects with CONDITION_FAILED,
+ * which names the newest conflicting event.
  */
 export interface AppendConditions {
-  /** No event in these namespaces: anywhere in the stream, or behind `after`. */
+  /** Requires that no event matches these globs, in the whole stream or after `after`. */
   readonly expectNone?: string | readonly string[] | undefined;
-  /** Id of the event behind which `expectNone` looks: the last one that the caller has read. */
+  /** Limits `expectNone` to events after this id, usually the last one that you read. */
   readonly after?: string | undefined;
-  /** These are still the last events of their namespaces. */
+  /** Requires that these events are still the last in their namespaces. */
   readonly expectLast?: ExpectedLast | readonly ExpectedLast[] | undefined;
 }
 

@@ -2,22 +2,22 @@ import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/in
 import { checkNewEvent, type EventId, type NewEvent, parseEventId, sizeOf } from '../../event/index.js';
 import { encodePayload } from '../../wire/index.js';
 
-/** An event as a program hands it to the client. */
+/** An event to append. */
 export interface EventInput {
   /** 1 to 1,024 bytes, no control characters; a path such as `/orders/42` by convention. */
   readonly namespace: string;
   /**
-   * Text (as UTF-8) and bytes are taken as they are; the client keeps the bytes, not a copy, until the receipt. Any
-   * other value is written as JSON, or as `contentType` says. None: an event without data.
+   * The optional payload. Strings are stored as UTF-8. Bytes are not copied, so do not modify them until the receipt
+   * arrives. Other values are encoded as JSON, or according to `contentType`.
    */
   readonly data?: string | Uint8Array | object | number | boolean | null | undefined;
   /** Id of the event that caused this one: 25 digits, or `counter.actor`. */
   readonly parentId?: string | undefined;
   /** A name for the kind of event. */
   readonly type?: string | undefined;
-  /** The MIME type of data, by which {@link Event.value} reads it. `application/msgpack` is written, too. */
+  /** The MIME type that {@link Event.value} uses to decode the data. `application/msgpack` also sets the encoding. */
   readonly contentType?: string | undefined;
-  /** Has at most 8 KiB, together with type and contentType. */
+  /** Limited to 8 KiB, including `type` and `contentType`. */
   readonly metadata?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined;
 }
 

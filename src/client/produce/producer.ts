@@ -14,14 +14,13 @@ import type { ProducerIdentity } from './producer-identity.js';
 import type { Receipt } from './receipt.js';
 
 /**
- * Appends events that are in the stream once, however often they had to be sent: over lost connections and changes of
- * the leader, and restarts of all nodes. The stream remembers a producer and its last batches for a week after the last
- * of them (docs/guides/producing.md).
+ * An idempotent producer: retries create no duplicates, even across lost connections, leader changes and cluster
+ * restarts. The stream tracks a producer's recent batches for a week after its last one (docs/guides/producing.md).
  *
- * Many calls may wait at once. They are sent in their order, several batches at a time.
+ * Concurrent calls are pipelined and sent in call order.
  */
 export class Producer implements AsyncDisposable {
-  /** Empty: it has none, and is known to the stream by its first batch. */
+  /** Empty for an unnamed producer, which its first batch registers. */
   readonly name: string;
   private readonly sender: BatchSender;
   /** Takes what has conditions, where the others need not keep their order with it. */
@@ -38,47 +37,50 @@ export class Producer implements AsyncDisposable {
     this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedNumbering(identity, pending));
   }
 
-  /**
-   * The number of a named producer's last batch that is known to be in the stream: 1, 2, 3 …; 0 before the first. Each
-   * of its calls is one batch.
-   */
+  /** The sequence number of a named producer's last confirmed batch, or 0 before the first. Each call is one batch. */
   get lastSequence(): number {
     return this.sender.numbering.lastSettled;
   }
 
   /**
-   * Appends one event. Resolves when it is fsynced on a majority.
+   * Appends one event and resolves once a majority has fsynced it. An unnamed producer batches calls made in the same
+   * event loop turn or while other batches are in flight. If you do not await each call, await {@link drained} to avoid
+   * TOO_MANY_REQUESTS.
    *
-   * Calls that are made in one turn of the event loop, and those that wait while batches are under way, travel
-   * together, unless the producer has a name. A loop that does not await each call awaits {@link drained} instead, or
-   * runs into TOO_MANY_REQUESTS when too much waits.
+   * Bad input rejects with INVALID_ARGUMENT or MESSAGE_TOO_LARGE. A retryable code, such as UNREACHABLE or NO_LEADER,
+   * means that the event was not appended. OUTCOME_UNKNOWN means that no node confirmed the result in time.
    *
-   * Rejects with INVALID_ARGUMENT or MESSAGE_TOO_LARGE; with UNREACHABLE, NO_LEADER or another retryable code where the
-   * event was certainly not appended in time; with OUTCOME_UNKNOWN where no node has said in time whether it was.
+   * After an unknown outcome, a named producer rejects its queued calls with NOT_READY. Append the same events again to
+   * resolve it. Different events take the sequence number if it is unused; otherwise they fail with SEQUENCE_REUSED,
+   * and the next call uses the next number. A named producer also rejects with PRODUCER_FENCED if its name was
+   * reopened, and with PRODUCER_EXPIRED if the stream no longer tracks it.
    *
-   * After an unknown outcome the calls behind it on a named producer are not sent (NOT_READY), and its number is still
-   * to be settled: append the same events again. Other events take the number where the first are not there; else they
-   * are refused (SEQUENCE_REUSED), and the next call has the next number. A named producer also rejects with
-   * PRODUCER_FENCED where another has opened its name since, and with PRODUCER_EXPIRED where the stream does not
-   * remember it any more.
+   * @example
+   * const { id } = await producer.produce({ namespace: '/orders/7', data: { total: 42 } });
    */
   produce(event: EventInput, options?: CallOptions): Promise<Receipt> {
     return this.submit(() => [toNewEvent(event, 'event')], options);
   }
 
   /**
-   * Appends events as one batch: all of them, next to each other, or none. Otherwise like {@link produce}.
+   * Like {@link produce}, but appends the events as one atomic, contiguous batch.
    *
-   * With conditions only where they hold at the place where the events would stand; else it rejects with
-   * CONDITION_FAILED. Unless the producer has a name, such calls keep no order with others.
+   * Conditions are checked at the batch's position in the log; a violation rejects with CONDITION_FAILED. On an unnamed
+   * producer, conditional appends are not ordered relative to other calls.
+   *
+   * @example
+   * await producer.append([{ namespace: '/users/ann' }], { expectNone: '/users/ann' });
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.submit(() => toNewEvents(events), options);
   }
 
   /**
-   * Appends what came of an event that was read: like {@link append}, with that event as their parent, unless they have
-   * another. One that a group has delivered is answered by `Delivery.respond`, which acknowledges it in the same step.
+   * Like {@link append}, but the events' parent defaults to `event`. In a consumer group, use `Delivery.respond`, which
+   * also acknowledges the event atomically.
+   *
+   * @example
+   * await producer.respond(event, [{ namespace: '/invoices/7' }]);
    */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.submit(() => {
@@ -88,19 +90,19 @@ export class Producer implements AsyncDisposable {
     }, options);
   }
 
-  /** Whether as much waits for receipts as should. */
+  /** False when too many appends are pending. Await {@link drained} before producing more. */
   get writable(): boolean {
     return this.senders.every(({ pending }) => pending.writable);
   }
 
-  /** Undefined where {@link writable}; else a promise of that. */
+  /** Returns a promise that resolves once {@link writable} is true, or undefined if it already is. */
   drained(options: CallOptions = {}): Promise<void> | undefined {
     const signal = signalOf(options);
     const drained = this.senders.find(({ pending }) => !pending.writable)?.pending.drained();
     return drained === undefined ? undefined : unlessStopped(drained, signal, 'CANCELLED');
   }
 
-  /** Takes nothing more in, waits until every call has its answer, and disconnects. The stream still remembers it. */
+  /** Stops accepting calls, waits for pending ones and disconnects. The stream keeps the producer's state. */
   async close(): Promise<void> {
     await Promise.all(this.senders.map((sender) => sender.close()));
     this.onClosed();

@@ -9,10 +9,7 @@ interface ReceiptEntry {
   readonly deadLetters?: readonly number[];
 }
 
-/**
- * What a producer holds once its events are fsynced on a majority: they are in the stream, whole and next to each
- * other, and the node that answered can serve them.
- */
+/** Confirms that a contiguous batch of events is fsynced on a majority and readable on the responding node. */
 export class Receipt {
   /** Number of events. */
   readonly count: number;
@@ -22,8 +19,8 @@ export class Receipt {
   /** The stream's incarnation: 32 hexadecimal digits. */
   readonly incarnation: string;
   /**
-   * Positions, from 0 on, of the events that break a schema of the stream, or have no namespace. They are in the stream
-   * below `/$dead`, with the reason in their metadata.
+   * The zero-based positions of events that violate a schema or lack a namespace. They are stored under `/$dead`, with
+   * the reason in their metadata.
    */
   readonly deadLetters: readonly number[];
   /**
@@ -44,7 +41,7 @@ export class Receipt {
     this.retriedAfterUnknown = retriedAfterUnknown;
   }
 
-  /** Id of the first event, 25 digits: the only one where one was produced. */
+  /** The 25-digit id of the first event. */
   get id(): string {
     return formatEventId(this.first);
   }

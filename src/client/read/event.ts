@@ -29,14 +29,11 @@ const NO_METADATA: ReadonlyMap<string, string> = new Map();
 /** What a producer wrote comes back whole: a decoder drops a leading U+FEFF unless it is told otherwise. */
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/**
- * An event as consumers see it. Its parts are decoded when they are first looked at, so that what a program does not
- * look at costs nothing.
- */
+/** An event read from a stream. Its fields are decoded on first access. */
 export class Event {
   /** 1, 2, 3 … in the stream's order; 0 for an event that is not stored. */
   readonly counter: number;
-  /** The node that took the event in from its producer. */
+  /** The node that accepted the event from its producer. */
   readonly actor: number;
   /** UTC milliseconds, set by the stream's leader; not monotonic. */
   readonly timestampMs: number;
@@ -57,7 +54,7 @@ export class Event {
     return this.durable ? formatEventId(this.eventId) : '';
   }
 
-  /** Whether the event is stored. Others come only to a tail that asks for them. */
+  /** False for non-durable events, which only tails with `nonDurable` receive. */
   get durable(): boolean {
     return this.counter > 0;
   }
@@ -80,7 +77,7 @@ export class Event {
     return new Date(this.timestampMs);
   }
 
-  /** A view of the message that the event came in: copy it to keep it beyond the event's use. May be empty. */
+  /** The payload, possibly empty. It is a view of the received message, so copy it for long-term storage. */
   get data(): Uint8Array {
     return this.source.dataOf(this.position);
   }
@@ -102,15 +99,15 @@ export class Event {
     return utf8.decode(this.data);
   }
 
-  /** Data parsed as JSON, behind a U+FEFF where there is one; a SyntaxError where it is none. */
+  /** Parses the data as JSON, ignoring a leading byte order mark. Throws a SyntaxError if it is invalid. */
   json(): unknown {
     const text = this.text();
     return JSON.parse(text.startsWith('\uFEFF') ? text.slice(1) : text);
   }
 
   /**
-   * Data as its content type says: what JSON or MessagePack stands for, text, or else the bytes. Throws
-   * UNEXPECTED_EVENT where it isn't what it says.
+   * Decodes the data by content type: JSON, MessagePack, text, or otherwise raw bytes. Throws UNEXPECTED_EVENT if the
+   * data does not match its content type.
    */
   value(): unknown {
     const { data, contentType } = this;
@@ -131,7 +128,7 @@ export class Event {
     return nonDurableToJson(source.eventAt(position, NO_ID, timestampMs));
   }
 
-  /** So that `console.log(event)` shows the event and not where its parts are kept. */
+  /** Makes `console.log(event)` show the decoded fields. */
   [Symbol.for('nodejs.util.inspect.custom')](): EventJson | NonDurableEventJson {
     return this.toJSON();
   }
@@ -202,10 +199,7 @@ export function eventsOfPacks(packs: readonly Uint8Array[]): Event[] {
  */
 const LOOP_HOLD_MS = 50;
 
-/**
- * Hands out the events of batches one by one. Written by hand, because an `async function*` around the same loop takes
- * several times as long per event.
- */
+/** Iterates over the events of a read. It avoids `async function*`, which is several times slower per event. */
 export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event, undefined, undefined> {
   private readonly batches: AsyncGenerator<Event[], void, undefined>;
   private batch: readonly Event[] = [];

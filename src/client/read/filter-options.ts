@@ -1,26 +1,26 @@
 import { compileFilter, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 
-/** Which events are wanted: all that is given must hold. */
+/** Selects the events that satisfy all given options. */
 export interface FilterOptions {
-  /** Namespaces to read, one pattern or any of several; without it everything but the system's (`/**​/*`). */
+  /** One or more namespace globs. Default: all namespaces except system namespaces. */
   readonly glob?: string | readonly string[] | undefined;
   /** Namespaces to leave out. */
   readonly exclude?: string | readonly string[] | undefined;
   /** Only events of this type, or of any of these. */
   readonly type?: string | readonly string[] | undefined;
   /**
-   * What else must hold: `FIELD OP VALUE`, or several, such as `metadata.source = web` or `data.total >= 100`. An event
-   * without the field is not selected.
+   * Conditions of the form `FIELD OP VALUE`, such as `metadata.source = web` or `data.total >= 100`. An event that
+   * lacks the field does not match.
    */
   readonly where?: string | readonly string[] | undefined;
   /** Compare namespaces and patterns without regard to case. */
   readonly ignoreCase?: boolean | undefined;
 }
 
-/** What a channel or a consumer group selects, by the same names. */
+/** The filter of a channel or consumer group. */
 export interface FilterInfo {
-  /** Empty: everything but the system's. */
+  /** If empty, matches all namespaces except system namespaces. */
   readonly glob: readonly string[];
   readonly exclude: readonly string[];
   readonly type: readonly string[];

@@ -13,21 +13,21 @@ import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
 export interface LogOptions {
-  /** What the caller has already; absent: from where the log begins. */
+  /** The position to resume after. Default: the start of the log. */
   readonly after?: { readonly tail: LogTail; readonly incarnation: string } | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What a copy of the log stands on, before its first record. */
+/** Describes a log copy. It precedes the first record. */
 export interface LogStart {
   /** 32 hexadecimal digits each. */
   readonly clusterId: string;
   readonly incarnation: string;
   /** The last record of the copy, which is committed. */
   readonly throughIndex: number;
-  /** Whether a majority confirmed that nothing acknowledged before stands behind it. */
+  /** True if a majority confirmed that the copy includes all previously acknowledged events. */
   readonly confirmed: boolean;
-  /** What the first record builds on; undefined where the caller said what that is. */
+  /** The state before the first record. Undefined if the caller passed `after`. */
   readonly checkpoint: Uint8Array | undefined;
 }
 

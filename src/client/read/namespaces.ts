@@ -5,10 +5,10 @@ import { checkOptions } from '../arguments.js';
 import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
-/** What a stream holds of a namespace. */
+/** Statistics for one namespace. */
 export interface NamespaceSummary {
   readonly namespace: string;
-  /** Number of events; those that were given up do not count. */
+  /** The number of retained events. */
   readonly count: number;
   /** 25 digits. */
   readonly firstId: string;
@@ -16,9 +16,9 @@ export interface NamespaceSummary {
 }
 
 export interface NamespacesOptions {
-  /** Begin behind this namespace; without it with the first. */
+  /** Start after this namespace. */
   readonly after?: string | undefined;
-  /** End after so many; none or 0: no limit. */
+  /** The maximum number of results. Omit it or use 0 for no limit. */
   readonly limit?: number | undefined;
   /** Ends the list with CANCELLED. */
   readonly signal?: AbortSignal | undefined;

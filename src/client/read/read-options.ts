@@ -5,33 +5,31 @@ import { checkOptions } from '../arguments.js';
 import { countOf, idOf, timeOf } from './bounds.js';
 import { type FilterOptions, filterOf } from './filter-options.js';
 
-/** What to read of a stream, and how. */
+/** The filter, range and behaviour of a read. */
 export interface ReadOptions extends FilterOptions {
-  /** The name of a channel, whose filter counts: then there is no other. Once it is deleted, the read ends. */
+  /** Use this channel's filter instead of filter options. Deleting the channel ends the read. */
   readonly channel?: string | undefined;
-  /** Begin with the first event after this id (25 digits, or `counter.actor`); without it from the start. */
+  /** Start after this id (25 digits or `counter.actor`). Default: the start of the stream. */
   readonly startAfter?: string | undefined;
-  /** Begin with this event itself; in place of `startAfter`. */
+  /** Start at this id, inclusive. Cannot be combined with `startAfter`. */
   readonly startAt?: string | undefined;
-  /** End before this event, or … */
+  /** End before this id. Cannot be combined with `tail`. */
   readonly endBefore?: string | undefined;
-  /** … with it; in place of `endBefore`. Neither in a tail. */
+  /** End at this id, inclusive. Cannot be combined with `endBefore` or `tail`. */
   readonly endAt?: string | undefined;
   /**
-   * Only events appended at this time or later (UTC milliseconds, or a Date), by log time: the latest timestamp of an
-   * event and all before it. It never goes back, as timestamps may when another node begins to lead; so what is `since`
-   * a time and what is `until` it is everything, and nothing is both.
+   * Only events appended at or after this time (Unix milliseconds or a Date). It refers to log time, the highest
+   * timestamp up to an event, which never goes backwards on a leader change. `since` and `until` with the same value
+   * therefore split the stream without gaps or overlap.
    */
   readonly since?: number | Date | undefined;
-  /** Only events appended earlier than this. Not in a tail. */
+  /** Only events appended before this log time. Cannot be combined with `tail`. */
   readonly until?: number | Date | undefined;
-  /** Newest first; bounds mean the same, `limit` the newest so many. Not in a tail. */
+  /** Read the same range newest first, so `limit` selects the newest events. Cannot be combined with `tail`. */
   readonly backwards?: boolean | undefined;
-  /** End after so many events; none or 0: no limit. */
+  /** The maximum number of results. Omit it or use 0 for no limit. */
   readonly limit?: number | undefined;
-  /**
-   * Begin with the last so many of the selected events; in a tail, go on from there. None or 0: begin with the first.
-   */
+  /** Start with the last N matching events. Omit it or use 0 to start with the first. */
   readonly last?: number | undefined;
   /**
    * Return only the newest event of each namespace, as of the end of the read. `type` and `where` then filter those
@@ -41,27 +39,28 @@ export interface ReadOptions extends FilterOptions {
    * for await (const event of client.read({ glob: '/prices/*', latest: true })) show(event.namespace, event.json());
    */
   readonly latest?: boolean | undefined;
-  /** Only in a tail: begin after the end of the stream, with what comes from now on. */
+  /** Skip all existing events. Requires `tail`. */
   readonly fromNow?: boolean | undefined;
   /**
-   * In a tail: also events that are not stored, as they come, from `onCaughtUp` on. Their `id` is empty, and they count
-   * neither for `limit` nor as a position to go on from.
+   * Also receive non-durable events once a tail has caught up. They have an empty `id`, do not count towards `limit`
+   * and cannot be used as a position.
    */
   readonly nonDurable?: boolean | undefined;
-  /** So many events that are not stored were dropped, because they were not taken soon enough. */
+  /** Called with the number of non-durable events dropped because the reader was too slow. */
   readonly onDropped?: ((count: number) => void) | undefined;
-  /** Go on with new events instead of ending where the stream ended when the read began. */
+  /** Continue with new events after reaching the end of the stream. */
   readonly tail?: boolean | undefined;
   /**
-   * How sure the end must be. Without it: confirmed with a majority where that can be had; `onStarted` tells.
-   * `confirmed`: else the read fails with NO_LEADER. `local`: what the node at hand knows to be committed.
+   * How the end of the read is determined. `confirmed` requires a majority and otherwise fails with NO_LEADER. `local`
+   * uses the responding node's commit index. By default, the read is confirmed if possible, and `onStarted` reports
+   * whether it was.
    */
   readonly consistency?: 'confirmed' | 'local' | undefined;
-  /** What the read stands on; once, before the first event. */
+  /** Called once, before the first event. */
   readonly onStarted?: ((started: ReadStarted) => void) | undefined;
-  /** Only in a tail: everything there was at its start has been delivered. Called again after each `onReconnect`. */
+  /** Called when a tail has delivered all events that existed at its start, and again after each `onReconnect`. */
   readonly onCaughtUp?: (() => void) | undefined;
-  /** The connection was lost, or its node refused; the read goes on elsewhere. */
+  /** Called when the read resumes on another node after a lost connection or a rejection. */
   readonly onReconnect?: ((cause: FlotillaError) => void) | undefined;
   /** Ends the read with CANCELLED. */
   readonly signal?: AbortSignal | undefined;

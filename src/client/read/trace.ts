@@ -7,38 +7,38 @@ import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
 
 export interface TraceOptions {
-  /** What caused the event, instead of what it caused. */
+  /** Trace ancestors instead of descendants. */
   readonly up?: boolean | undefined;
-  /** How many steps to go from the event; 1: only to its children, or its parent. None or 0: no limit. */
+  /** The maximum depth; 1 returns only the children or the parent. Omit it or use 0 for no limit. */
   readonly depth?: number | undefined;
-  /** End after so many events; none or 0: 10,000, which is the most that a node gives. */
+  /** The maximum number of events. Omit it or use 0 for the upper limit of 10,000. */
   readonly limit?: number | undefined;
   /** Ends the trace with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** An event of a trace, without its data: `client.get(id)` has them. */
+/** An event in a trace. Use `client.get(id)` to fetch its data. */
 export interface TracedEvent {
   /** 25 digits. */
   readonly id: string;
-  /** Id of the event that caused this one. The stream need not have it: it may be removed, or never have been there. */
+  /** The id of the event that caused this one. That event may have been deleted or may never have existed. */
   readonly parentId: string | undefined;
   readonly namespace: string;
   readonly type: string | undefined;
   readonly timestamp: Date;
   /** Steps from the root. */
   readonly depth: number;
-  /** What it caused, in the order of the stream. */
+  /** Its direct children, in stream order. */
   readonly children: readonly TracedEvent[];
 }
 
-/** A tree of events and what they caused. */
+/** A tree of events linked by parent ids. */
 export interface Trace {
-  /** The event that was asked for; with `up` the first cause that the stream has, from which one branch leads to it. */
+  /** The requested event or, with `up`, its oldest retained ancestor. */
   readonly root: TracedEvent;
-  /** All events of the tree, in the order of the stream: each behind its parent. */
+  /** All events of the tree in stream order, parents before children. */
   readonly events: readonly TracedEvent[];
-  /** There are more, which the limit kept out. */
+  /** True if the limit excluded some events. */
   readonly truncated: boolean;
 }
 

@@ -16,9 +16,9 @@ interface Definition {
   readonly schema: StandardSchema;
 }
 
-/** Which events there are. Made by {@link defineEvents}, used by {@link FlotillaClient.typed}. */
+/** A set of event types, created by {@link defineEvents} for {@link FlotillaClient.typed}. */
 export class EventDefinitions<Schemas extends EventSchemas> implements EventForm<EventAt<Schemas>, InputAt<Schemas>> {
-  /** Select the events that are defined. */
+  /** Globs that match the defined events. */
   readonly globs: readonly string[];
   private readonly definitions: readonly Definition[];
 
@@ -39,7 +39,7 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
     }
   }
 
-  /** Events as every untyped call takes them. Their data is looked at as whoever reads it will find it. */
+  /** Converts typed inputs to plain ones, validating the data in the form in which readers will see it. */
   encode(inputs: readonly InputAt<Schemas>[]): EventInput[] {
     if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
     return inputs.map((input: EventInput, position) => {
@@ -58,7 +58,7 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
     });
   }
 
-  /** The event in terms of its definition. Throws UNEXPECTED_EVENT, which names it, where it doesn't fit one. */
+  /** Converts an event to its typed form. Throws UNEXPECTED_EVENT if it matches no definition. */
   decode(event: Event): EventAt<Schemas> {
     const { id, namespace, type, parentId, timestamp, metadata, contentType = DEFAULT_TYPE } = event;
     try {
@@ -87,22 +87,22 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
   }
 }
 
-/** The events that reads of a typed client give: `type ShopEvent = EventOf<typeof shop>`. */
+/** The union of events that a typed client reads: `type ShopEvent = EventOf<typeof shop>`. */
 export type EventOf<Definitions> = Definitions extends EventDefinitions<infer Schemas> ? EventAt<Schemas> : never;
 
-/** The events that its appends take. */
+/** The union of events that a typed client can append. */
 export type InputOf<Definitions> = Definitions extends EventDefinitions<infer Schemas> ? InputAt<Schemas> : never;
 
 /**
- * Says what the events of each namespace hold, by schemas of any library that speaks Standard Schema (Zod, Valibot,
- * ArkType, Effect …). What stands in braces may be any text between two slashes.
+ * Defines the data type of each namespace, using any Standard Schema library, such as Zod, Valibot, ArkType or Effect.
+ * A parameter in braces matches one path component.
  *
- * ```ts
+ * @example
  * const shop = defineEvents({
  *   '/orders/{id}/placed': z.object({ total: z.number() }),
  *   '/orders/{id}/paid': z.object({ by: z.string() }),
  * });
- * ```
+ * await client.typed(shop).produce({ namespace: '/orders/7/placed', data: { total: 42 } });
  */
 export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas> {
   return new EventDefinitions(schemas);

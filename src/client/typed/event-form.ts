@@ -1,9 +1,9 @@
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 
-/** In which form a program has events, and hands them in. */
+/** Converts between plain events and an application's representation. */
 export interface EventForm<Out, In> {
-  /** Throws UNEXPECTED_EVENT where the event has no such form. */
+  /** Throws UNEXPECTED_EVENT if the event cannot be converted. */
   decode(event: Event): Out;
   /** Throws INVALID_ARGUMENT, which names the event and what is wrong with it. */
   encode(inputs: readonly In[]): readonly EventInput[];

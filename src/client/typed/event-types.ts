@@ -2,18 +2,18 @@ import type { EventInput } from '../produce/event-input.js';
 import type { MaySelect, NamespaceOf, ParametersOf } from './namespace-template.js';
 import type { SchemaInput, SchemaOutput, StandardSchema } from './standard-schema.js';
 
-/** What the events of each namespace hold, by the template of the namespace. */
+/** Event data schemas, keyed by namespace template. */
 export interface EventSchemas {
   readonly [template: string]: StandardSchema;
 }
 
-/** An event that fits its definition. */
+/** An event that matches its definition. */
 export interface TypedEvent<Template extends string = string, Data = unknown> {
   /** 25 digits; a position to resume a read after. */
   readonly id: string;
-  /** As it was defined, such as `/orders/{id}/placed`: tells events apart. */
+  /** The matching template, such as `/orders/{id}/placed`. Use it to narrow the event type. */
   readonly template: Template;
-  /** What the namespace has in place of the template's parameters. */
+  /** The values of the template's parameters. */
   readonly params: ParametersOf<Template>;
   readonly namespace: NamespaceOf<Template>;
   readonly data: Data;
@@ -35,7 +35,7 @@ export type TypedEventInput<Template extends string = string, Data = unknown> = 
 
 type TemplateOf<Schemas extends EventSchemas> = keyof Schemas & string;
 
-/** The events that a glob may select; every one that is defined without it. */
+/** The defined events that a glob can match, or all of them if no glob is given. */
 export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = {
   [Template in TemplateOf<Schemas>]: true extends (Glob extends string ? MaySelect<Glob, Template> : never)
     ? TypedEvent<Template, SchemaOutput<Schemas[Template]>>

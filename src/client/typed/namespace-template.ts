@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 
-/** The texts that a namespace has in place of its template's parameters: `id` of `/orders/{id}`. */
+/** The parameters of a template, such as `id` for `/orders/{id}`. */
 export type ParametersOf<Template extends string> = { readonly [Name in ParameterNames<Template>]: string };
 
 type ParameterNames<Template extends string> = Template extends `${string}{${infer Name}}${infer Rest}`

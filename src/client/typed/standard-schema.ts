@@ -1,7 +1,4 @@
-/**
- * What the schemas of Zod, Valibot, ArkType, Effect and others have in common: the part of https://standardschema.dev
- * that is used here.
- */
+/** The subset of https://standardschema.dev that Flotilla uses. Zod, Valibot, ArkType and Effect implement it. */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;

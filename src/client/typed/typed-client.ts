@@ -14,7 +14,7 @@ import type { EventForm } from './event-form.js';
 import type { EventAt, EventSchemas, InputAt } from './event-types.js';
 import { TypedEvents } from './typed-events.js';
 
-/** Options of an untyped call; the events are typed by their globs. Without one they are all that are defined. */
+/** Options whose glob narrows the event type. Without a glob, all defined events are selected. */
 type WithGlob<Options, Glob extends string> = Omit<Options, 'glob'> & {
   readonly glob?: Glob | readonly Glob[] | undefined;
 };
@@ -36,8 +36,8 @@ interface UntypedClient {
 }
 
 /**
- * A client in terms of defined events: what is not defined doesn't compile, and is refused before it is sent. Its
- * methods are those of {@link FlotillaClient}, which it shares its connections with.
+ * A typed view of a {@link FlotillaClient} that shares its connections. Events that match no definition fail to compile
+ * and are rejected before they are sent.
  */
 export class TypedClient<Schemas extends EventSchemas> {
   private readonly client: UntypedClient;
@@ -61,14 +61,17 @@ export class TypedClient<Schemas extends EventSchemas> {
     return await this.client.append(this.events.encode(events), options);
   }
 
-  /** Hands events to those who are listening now: see {@link FlotillaClient.publish}. */
+  /** Sends non-durable events. See {@link FlotillaClient.publish}. */
   async publish(events: readonly InputAt<Schemas>[], options?: CallOptions): Promise<number> {
     return await this.client.publish(this.events.encode(events), options);
   }
 
   /**
-   * Reads the events that are defined, or those that a glob selects: see {@link FlotillaClient.read}. One that isn't
-   * what was defined ends the read with UNEXPECTED_EVENT.
+   * Reads the defined events, or those that match a glob. See {@link FlotillaClient.read}. An event that does not match
+   * its definition ends the read with UNEXPECTED_EVENT.
+   *
+   * @example
+   * for await (const event of client.typed(shop).read()) console.log(event.template, event.data);
    */
   read<const Glob extends string = string>(
     options: WithGlob<ReadOptions, Glob> = {},
@@ -82,9 +85,9 @@ export class TypedClient<Schemas extends EventSchemas> {
   }
 
   /**
-   * A consumer group for the events that are defined, or those that a glob selects: see {@link FlotillaClient.group}.
-   * A delivery's `event` throws UNEXPECTED_EVENT where it isn't what was defined: as with everything that a handler
-   * throws, it comes again, and is parked in the end.
+   * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}. A
+   * delivery's `event` throws UNEXPECTED_EVENT if it does not match its definition. As with any handler error, the
+   * event is redelivered and eventually parked.
    */
   group<const Glob extends string = string>(
     name: string,
@@ -93,7 +96,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     return new ConsumerGroup(this.context, name, this.selecting(options), this.formOf<Glob>());
   }
 
-  /** What events come to: see {@link FlotillaClient.aggregate}. */
+  /** Returns an aggregate over typed events. See {@link FlotillaClient.aggregate}. */
   aggregate<const Scope extends AggregateScope, State>(
     of: Scope,
     initial: State,

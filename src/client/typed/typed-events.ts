@@ -1,7 +1,7 @@
 import type { EventIterator } from '../read/event.js';
 import type { EventForm } from './event-form.js';
 
-/** The events of a read, in the form that a program wants. */
+/** Iterates over the typed events of a read. */
 export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, undefined, undefined> {
   private readonly events: EventIterator;
   private readonly form: EventForm<Out, never>;

@@ -8,12 +8,12 @@ export interface Address {
   readonly port: number;
 }
 
-/** HOST:PORT, IPv6 in brackets: as it is told to others, and dialled. */
+/** Formats an address as HOST:PORT, with IPv6 hosts in brackets. */
 export function formatAddress({ host, port }: Address): string {
   return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Reads HOST:PORT; throws an Error that says what is wrong. */
+/** Parses HOST:PORT. Throws an Error if it is invalid. */
 export function parseAddress(text: string): Address {
   const colon = text.endsWith(']') ? -1 : text.lastIndexOf(':');
   if (colon < 0)

@@ -11,9 +11,9 @@ export type Context = ReadonlyMap<ContextOption, string>;
 
 const CURRENT = 'current-context';
 
-/** The clusters that a user calls. */
+/** The user's saved cluster connections. */
 export interface Contexts {
-  /** That which holds where none is named. */
+  /** The default context. */
   readonly current: string | undefined;
   readonly byName: ReadonlyMap<string, Context>;
 }

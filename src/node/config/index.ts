@@ -6,12 +6,14 @@ export type { Context, ContextOption, Contexts } from './contexts.js';
 export { environmentName, OPTION_NAMES, type OptionName, optionOf, type ServerOption } from './options.js';
 export type { ConfigInput, Environment, Flags, Resolution, ServerConfig } from './server-config.js';
 
-/** The user's contexts: few have any, and what reads them takes time to load. */
+/** Imports the context parser lazily, because it is slow to load and rarely needed. */
 export const loadContexts = () => import('./contexts.js');
 
 /**
- * Settings of a node from the command line, the environment and the
- * configuration file; for each option the first of them that has it holds.
+ * Resolves a node's settings. Flags override the environment, which overrides the configuration file.
+ *
+ * @example
+ * const resolution = await resolveConfig({ flags: { port: '3000' }, env: process.env, readFile });
  */
 export async function resolveConfig(input: ConfigInput): Promise<Resolution> {
   // What it needs takes longer to load than a whole client command, which needs only the table.

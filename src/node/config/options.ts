@@ -1,16 +1,16 @@
 /** One setting of a server: a flag, an environment variable and a key of the configuration file. */
 export interface ServerOption {
-  /** One letter, where the flag has a short form. */
+  /** The flag's one-letter form, if any. */
   readonly short?: string;
-  /** What stands for the value in the help text; none: the flag alone says it. */
+  /** The value's placeholder in the help text. Absent for a boolean flag. */
   readonly argument?: string;
   /** May be given several times; a comma list in the environment, a list in the file. */
   readonly repeatable?: true;
   readonly group: 'Network' | 'Cluster' | 'Storage' | 'Logs' | 'Settings';
   readonly summary: string;
-  /** What holds where nothing is written, as one would write it. */
+  /** The default, in command-line syntax. */
   readonly default?: string;
-  /** The same in words, where it follows from other settings. */
+  /** Describes a default that depends on other settings. */
   readonly defaultInWords?: string;
 }
 
@@ -205,13 +205,14 @@ export function isOptionName(value: string): value is OptionName {
 
 export const OPTION_NAMES: readonly OptionName[] = Object.keys(SERVER_OPTIONS).filter(isOptionName);
 
-/** The same table with its rows' common type, for whoever goes through it. */
+/** Returns an option's definition. */
 export function optionOf(name: OptionName): ServerOption {
   return SERVER_OPTIONS[name];
 }
 
 export const ENVIRONMENT_PREFIX = 'FLOTILLA_SERVER_';
 
+/** Returns the name of an option's environment variable. */
 export function environmentName(option: OptionName): string {
   return `${ENVIRONMENT_PREFIX}${option.toUpperCase().replaceAll('-', '_')}`;
 }

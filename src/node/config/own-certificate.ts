@@ -3,7 +3,7 @@ import { createSecureContext } from 'node:tls';
 import { invalidArgument, messageOf } from '../../base/index.js';
 import type { Identity } from '../../rpc/index.js';
 
-/** A certificate of the operator's own, which clients are shown: the files of --tls-cert and --tls-key. */
+/** The certificate presented to clients, from --tls-cert and --tls-key. */
 export class OwnCertificate {
   private readonly certificateFile: string;
   private readonly keyFile: string;
@@ -15,7 +15,7 @@ export class OwnCertificate {
     this.readFile = readFile;
   }
 
-  /** As the files are now. Throws INVALID_ARGUMENT, which names the option and the file, where they can't be used. */
+  /** Reads the files. Throws INVALID_ARGUMENT, naming the option and file, if they are unusable. */
   read(): Identity {
     const certificate = this.readWith('--tls-cert', this.certificateFile, (text) => {
       const { validFrom, validTo } = new X509Certificate(text);

@@ -12,59 +12,57 @@ export interface ServerConfig {
   readonly actor: ActorId;
   /** Address to bind, IPv6 without brackets. */
   readonly host: string;
-  /** gRPC; 0: any free one. */
+  /** The gRPC port, or 0 for any free port. */
   readonly port: number;
-  /** What others are told; port 0: the one that gets bound. */
+  /** The advertised address. Port 0 means the bound port. */
   readonly advertise: Address;
   /** Bound on the same host; undefined: no HTTP. */
   readonly httpPort: number | undefined;
   readonly insecure: boolean;
-  /** That in force first; none: no security. */
+  /** The active key comes first. If empty, security is disabled. */
   readonly clusterKeys: readonly ClusterKey[];
-  /** What clients are shown; undefined: the certificate that the cluster's key makes. */
+  /** The certificate presented to clients. If undefined, one is derived from the cluster key. */
   readonly ownCertificate: OwnCertificate | undefined;
-  /** How long a token that this node makes may be good. */
+  /** The maximum lifetime of tokens that this node issues. */
   readonly maxTokenAgeMs: number;
-  /** What callers may do at this node in a time. */
+  /** The rate limits that this node enforces. */
   readonly rateLimits: readonly RateLimit[];
-  /** Everybody who reaches the HTTP port may read the metrics. */
+  /** Serve metrics without authentication. */
   readonly metricsPublic: boolean;
-  /** So many streams have metrics of their own: those that were made first. */
+  /** Export per-stream metrics for the oldest N streams. */
   readonly measuredStreams: number;
-  /** Pages of these servers may call over HTTP: https://shop.example. */
+  /** Allowed CORS origins, such as https://shop.example. */
   readonly corsOrigins: readonly string[];
-  /** Webhooks may go there, and not only to public addresses. */
+  /** Networks that webhooks may reach in addition to public addresses. */
   readonly webhookNetworks: readonly Network[];
   /** HOST:PORT, distinct; this node's own address may be among them. */
   readonly peerAddresses: readonly string[];
   readonly electionTimeoutMs: number;
   /** At most half of the election time-out. */
   readonly heartbeatIntervalMs: number;
-  /** A node whose main thread has stood still for so long ends its process; undefined: none is watched. */
+  /** Abort the process if the main thread hangs for this duration. Undefined disables the watchdog. */
   readonly watchdogTimeoutMs: number | undefined;
-  /** A member that is gone for so long has its replicas of streams made anew on others; undefined: never. */
+  /** Move a member's replicas after it has been unreachable for this duration. Undefined disables this. */
   readonly replaceAfterMs: number | undefined;
-  /** Absolute path of what holds the `node-<actor id>` folders. */
+  /** The absolute path of the parent of the `node-<actor id>` directories. */
   readonly dataDirectory: string;
   readonly cacheBytes: number;
   readonly segmentBytes: number;
-  /** With less than this on the disk no new events are taken; undefined: what two segments take. */
+  /** Reject appends if less disk space is free. Default: the size of two segments. */
   readonly minFreeBytes: number | undefined;
-  /** How much of `default` is kept, where this node is the first to lead it. */
+  /** The initial retention of the stream `default`, used if this node is its first leader. */
   readonly retention: StreamSettings;
-  /** Largest data of one event. */
+  /** The maximum size of an event's data. */
   readonly eventDataBytes: number;
   readonly logLevels: LogLevels;
   readonly logDestination: LogDestination;
-  /** The stream in which the node tells what happens; undefined: in none. */
+  /** The stream that receives the status log. Undefined disables it. */
   readonly statusLog: string | undefined;
-  /** What is probably a mistake and stops nothing: sentences for the log. */
+  /** Non-fatal configuration problems to log. */
   readonly warnings: readonly string[];
 }
 
-/**
- * Values as the command line has them: a word, a list of them where the option is repeatable, `true` for a bare flag.
- */
+/** Command-line values: a string, an array for a repeatable option, or `true` for a boolean flag. */
 export type Flags = Readonly<Partial<Record<OptionName, string | readonly string[] | true>>>;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -87,11 +85,11 @@ export interface SourceReading {
 export interface ConfigInput {
   readonly flags: Flags;
   readonly env: Environment;
-  /** Text of the file; throws where it can't be read. */
+  /** Returns a file's text, or throws if it is unreadable. */
   readonly readFile: (path: string) => string;
-  /** Permission bits of a file that can be read; absent: nobody else may read any. */
+  /** Returns a file's permission bits. If omitted, files are assumed to be private. */
   readonly modeOf?: (path: string) => number;
 }
 
-/** A configuration, or everything that is wrong: each names the option, where it was given and what to do. */
+/** A configuration, or a list of problems that each name the option, its source and the fix. */
 export type Resolution = { readonly config: ServerConfig } | { readonly problems: readonly string[] };

@@ -25,18 +25,18 @@ export type BatchContent =
   /** What {@link checkBatch} made of it, away from the event loop. */
   | { readonly kind: 'checked'; readonly body: PackedBody };
 
-/** A batch as a producer hands it in. */
+/** A batch to append. */
 export interface NewBatch {
-  /** Empty: the default one. */
+  /** Empty for the default stream. */
   readonly stream: string;
   readonly content: BatchContent;
-  /** The stream recognises the batch by it when it comes again; absent: it does not. */
+  /** Enables deduplication of retries. */
   readonly stamp?: ProducerStamp | undefined;
-  /** The incarnation that the stream must have for the stamp to count; empty: whichever it has. */
+  /** The incarnation for which the stamp is valid. If empty, any is accepted. */
   readonly incarnation?: string | undefined;
-  /** Monotonic, of this process: the first attempt of the batch was sent later than this; absent: that is unknown. */
+  /** A time before the batch's first attempt, on this process's monotonic clock, if known. */
   readonly firstSentAfterMs?: number | undefined;
-  /** All of them must hold where the batch would stand. */
+  /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
 }
 
@@ -66,7 +66,7 @@ export function firstSentAfter(firstSentMsAgo: number, { sentAfterMs }: Arrival)
 
 const CLOCK_RATES_APART = 1.01;
 
-/** What the producer holds once its batch is durable. */
+/** Confirms that a batch is durable. */
 export interface Receipt {
   readonly firstId: EventId;
   readonly lastId: EventId;

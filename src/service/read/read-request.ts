@@ -14,17 +14,17 @@ import type { EventBound } from './read-position.js';
  */
 export type Consistency = 'default' | 'confirmed' | 'local';
 
-/** What a reader asks for. An empty text and 0 are as good as an absent field. */
+/** The parameters of a read. An empty string or 0 is treated as an omitted field. */
 export interface ReadRequest {
-  /** Empty: the default one. */
+  /** Empty for the default stream. */
   readonly stream: string;
-  /** Refused where the stream has another. */
+  /** Rejects the read if the stream's incarnation differs. */
   readonly incarnation?: string;
-  /** Without one: everything but the system's. */
+  /** Default: all events outside the system namespaces. */
   readonly filter?: FilterTerms;
-  /** The name of a channel, whose filter it is instead. */
+  /** Use this channel's filter instead. */
   readonly channel?: string;
-  /** Begin behind this event, or with it: 25 digits or "counter.actor". */
+  /** Start after this event: 25 digits or "counter.actor". */
   readonly startAfter?: string;
   readonly startAt?: string;
   readonly endBefore?: string;
@@ -34,22 +34,22 @@ export interface ReadRequest {
   readonly untilMs?: number | undefined;
   /** The newest event comes first. */
   readonly backwards?: boolean;
-  /** End after so many events. */
+  /** The maximum number of events. */
   readonly limit?: number;
-  /** Begin with the last so many of the selected events. */
+  /** Start with the last N matching events. */
   readonly last?: number;
   /** Select only the newest event of each namespace. It is the newest up to `endAt` and `untilMs`, if given. */
   readonly latest?: boolean;
-  /** Go on with new events after the end of the stream … */
+  /** Continue with new events after reaching the end of the stream. */
   readonly tail?: boolean;
-  /** … and only with these. */
+  /** Skip all existing events. Requires `tail`. */
   readonly fromNow?: boolean;
   readonly consistency?: Consistency;
-  /** In a tail that has caught up: also what is not stored. */
+  /** Also deliver non-durable events once a tail has caught up. */
   readonly nonDurable?: boolean;
   /** In a tail that has caught up: see the part `checkpoint`. */
   readonly checkpoints?: boolean;
-  /** Batches that are wanted whole come as they are stored. */
+  /** Deliver fully matching batches in their stored form. */
   readonly packed?: boolean;
 }
 
@@ -155,7 +155,7 @@ export function countOf(count: number | undefined, field: string): number {
   return count === 0 ? Number.POSITIVE_INFINITY : count;
 }
 
-/** What a reader gets, in this order: `started` first, and `caught-up` once, only in a tail. */
+/** A part of a read. `started` comes first, and a tail gets `caught-up` once. */
 export type ReadPart =
   | ReadStarted
   | { readonly kind: 'events'; readonly events: readonly Event[] }

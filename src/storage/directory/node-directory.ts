@@ -298,7 +298,7 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
   }
 }
 
-/** The actors whose folders are in a data directory, ascending. */
+/** Lists the actor ids in a data directory in ascending order. */
 export async function actorsIn(dataDir: string): Promise<number[]> {
   return numbersBehind(NODE_PREFIX, await namesIn(dataDir));
 }

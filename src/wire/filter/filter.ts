@@ -2,7 +2,7 @@ import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, type NamespaceFilter, type NamespaceTerms } from '../../event/index.js';
 import { compileCondition, type EventCondition } from './event-condition.js';
 
-/** Which events are wanted, wherever some are selected. What is left out wants all. */
+/** Selects the events that satisfy all given options. */
 export interface FilterTerms extends NamespaceTerms {
   /** Any of these. */
   readonly types?: readonly string[] | undefined;

@@ -12,8 +12,8 @@ import {
 import { repeatedKey } from './json-keys.js';
 
 /**
- * An event as JSON knows it, its keys in this order. Data that is not UTF-8, or of control characters by the ten
- * thousand, has the last one, empty data neither.
+ * An event's JSON form, with keys in this order. Data that is not UTF-8, or has tens of thousands of control
+ * characters, uses `dataBase64`. Empty data has neither key.
  */
 export interface EventJson {
   readonly id: string;
