@@ -22,6 +22,7 @@ export async function undoFalseQuarantine(
   { actor, clusterId, predecessor }: NodeIdentity,
 ): Promise<NodeIdentity | undefined> {
   if (clusterId !== undefined || predecessor === undefined || predecessor.secret !== undefined) return undefined;
+  // Release ad8c9e0 stored this text, so it must not follow the current wording.
   if (!predecessor.reason.endsWith('hard-state is damaged: neither of its two slots is valid')) return undefined;
   const known = await unlessDamaged(readKnownMembers(disk, path));
   if (known?.self.instance !== predecessor.instance) return undefined;
