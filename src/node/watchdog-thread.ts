@@ -67,7 +67,8 @@ interface Place {
 
 async function report(stoodMs: number, place: Place): Promise<void> {
   const { stack, thread = {} } = place;
-  const message = `the main thread has hung for ${Math.round(stoodMs / 100) / 10} s; the watchdog is terminating the node`;
+  const seconds = Math.round(stoodMs / 100) / 10;
+  const message = `the main thread has hung for ${seconds} s; the watchdog is terminating the node`;
   const where = stack === undefined ? 'in native code' : `at ${stack.join(', called by ')}`;
   const lastWords = `error: ${message}; it is ${where}; ${JSON.stringify(thread)}\n`;
   const { actor, logDestination } = data;

@@ -126,7 +126,7 @@ export function changeConfiguration(current: Configuration, changes: readonly Me
     if (named.has(actor)) throw invalidArgument(`actor ${actor} is named twice`);
     named.add(actor);
     if (to === 'removed' && !voters.has(actor) && !learners.has(actor))
-      throw invalidArgument(`actor ${actor} is no member`);
+      throw invalidArgument(`actor ${actor} is not a member`);
     voters.delete(actor);
     learners.delete(actor);
     if (to === 'voter') voters.add(actor);

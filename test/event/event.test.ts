@@ -64,7 +64,7 @@ describe('new event', () => {
       'a byte of attributes too many',
       { type: 'a'.repeat(4096), contentType: 'é'.repeat(1024), metadata: new Map([['k', 'v'.repeat(2048)]]) },
       'INVALID_ARGUMENT',
-      /^events\[3\]: .* 8193 bytes .* 8192/,
+      /^events\[3\]: .* 8193 bytes, .* 8192/,
     ],
   ];
   for (const [what, parts, code, message] of refused) {

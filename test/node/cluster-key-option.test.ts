@@ -34,7 +34,7 @@ test('two keys are taken in the order in which they are given, and no third one'
   const texts = [KEYS['two.key']?.text, KEYS['one.key']?.text];
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['two.key', 'one.key'] }), texts);
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['one.key', 'two.key', 'one.key'] }), [
-    '--cluster-key: takes a list of at most 2 words',
+    '--cluster-key: takes a list of at most 2 values',
   ]);
 });
 

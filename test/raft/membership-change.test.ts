@@ -41,7 +41,7 @@ test('changes that make no sense are refused', () => {
     [configuration([1]), [], /the members are that already/],
     [configuration([1, 2]), [voter(2)], /the members are that already/],
     [configuration([1], [], [2]), [learner(2)], /the members are that already/],
-    [configuration([1]), [removed(2)], /actor 2 is no member/],
+    [configuration([1]), [removed(2)], /actor 2 is not a member/],
     [configuration([1]), [removed(1)], /no voter would be left/],
     [configuration([1]), [learner(1)], /no voter would be left/],
     [configuration([1]), [voter(2), removed(2)], /actor 2 is named twice/],
