@@ -19,8 +19,8 @@ import { ALONE, FIRST, LONG, SLOW } from './sets.mjs';
 
 const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
 const FILE_TIMEOUT_MS = 20 * 60_000;
-/** Two per core, because tests spend about half of their time waiting for timers and disks. */
-const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(2 * availableParallelism(), 8));
+/** One more than the cores, because some test is always waiting. With more, nodes miss deadlines on slow machines. */
+const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(availableParallelism() + 1, 8));
 const SLOWEST_SHOWN = Number(process.env['TEST_SLOWEST'] ?? 10);
 const SETS = {
   all: () => true,
