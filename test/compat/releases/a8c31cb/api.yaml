@@ -11,28 +11,28 @@ exports:
   flotilla type DumpSink: $DumpSink
   flotilla type DumpedEnd: $DumpedEnd
   flotilla type Environment:
-    "[key]": [string, undefined]
+    "[key]": [ string, undefined ]
   flotilla type Flags:
-    actor-id?: [string, "true", { Array<0>: string }]
-    advertise?: [string, "true", { Array<0>: string }]
-    config?: [string, "true", { Array<0>: string }]
-    data-dir?: [string, "true", { Array<0>: string }]
-    election-timeout?: [string, "true", { Array<0>: string }]
-    heartbeat-interval?: [string, "true", { Array<0>: string }]
-    host?: [string, "true", { Array<0>: string }]
-    http-port?: [string, "true", { Array<0>: string }]
-    insecure?: [string, "true", { Array<0>: string }]
-    log-dest?: [string, "true", { Array<0>: string }]
-    log?: [string, "true", { Array<0>: string }]
-    max-age?: [string, "true", { Array<0>: string }]
-    max-bytes?: [string, "true", { Array<0>: string }]
-    max-cache-memory?: [string, "true", { Array<0>: string }]
-    max-event-bytes?: [string, "true", { Array<0>: string }]
-    max-events?: [string, "true", { Array<0>: string }]
-    min-free-space?: [string, "true", { Array<0>: string }]
-    peer-addr?: [string, "true", { Array<0>: string }]
-    port?: [string, "true", { Array<0>: string }]
-    segment-bytes?: [string, "true", { Array<0>: string }]
+    actor-id?: [ string, "true", { Array<0>: string } ]
+    advertise?: [ string, "true", { Array<0>: string } ]
+    config?: [ string, "true", { Array<0>: string } ]
+    data-dir?: [ string, "true", { Array<0>: string } ]
+    election-timeout?: [ string, "true", { Array<0>: string } ]
+    heartbeat-interval?: [ string, "true", { Array<0>: string } ]
+    host?: [ string, "true", { Array<0>: string } ]
+    http-port?: [ string, "true", { Array<0>: string } ]
+    insecure?: [ string, "true", { Array<0>: string } ]
+    log-dest?: [ string, "true", { Array<0>: string } ]
+    log?: [ string, "true", { Array<0>: string } ]
+    max-age?: [ string, "true", { Array<0>: string } ]
+    max-bytes?: [ string, "true", { Array<0>: string } ]
+    max-cache-memory?: [ string, "true", { Array<0>: string } ]
+    max-event-bytes?: [ string, "true", { Array<0>: string } ]
+    max-events?: [ string, "true", { Array<0>: string } ]
+    min-free-space?: [ string, "true", { Array<0>: string } ]
+    peer-addr?: [ string, "true", { Array<0>: string } ]
+    port?: [ string, "true", { Array<0>: string } ]
+    segment-bytes?: [ string, "true", { Array<0>: string } ]
   flotilla type InspectedGroup: $InspectedGroup
   flotilla type InspectedNode: $InspectedNode
   flotilla type InspectedSegment: $InspectedSegment
@@ -59,7 +59,7 @@ exports:
       '"min-free-space"',
       '"peer-addr"',
       '"port"',
-      '"segment-bytes"',
+      '"segment-bytes"'
     ]
   flotilla type Remedy: $Remedy
   flotilla type Resolution: $Resolution
@@ -95,7 +95,7 @@ exports:
         '"min-free-space"',
         '"peer-addr"',
         '"port"',
-        '"segment-bytes"',
+        '"segment-bytes"'
       ]
   flotilla value VERSION: string
   flotilla value backUp:
@@ -130,9 +130,9 @@ exports:
             '"min-free-space"',
             '"peer-addr"',
             '"port"',
-            '"segment-bytes"',
+            '"segment-bytes"'
           ],
-        returns: string,
+        returns: string
       }
   flotilla value formatAddress:
     (): { arg0: $Address, returns: string }
@@ -166,18 +166,18 @@ exports:
             '"min-free-space"',
             '"peer-addr"',
             '"port"',
-            '"segment-bytes"',
+            '"segment-bytes"'
           ],
-        returns: $ServerOption,
+        returns: $ServerOption
       }
   flotilla value parseAddress:
     (): { arg0: string, returns: $Address }
   flotilla value recoverSurvivor:
     (): { arg0: $SurvivorOptions, returns: { Promise<0>: $Survivor } }
   flotilla value requireReached:
-    (): { arg0: [$DumpEnd, undefined], arg1: number, returns: void }
+    (): { arg0: [ $DumpEnd, undefined ], arg1: number, returns: void }
   flotilla value requireSameActor:
-    (): { arg0: [$DumpEnd, undefined], arg1: $EventId, returns: void }
+    (): { arg0: [ $DumpEnd, undefined ], arg1: $EventId, returns: void }
   flotilla value resolveConfig:
     (): { arg0: $ConfigInput, returns: { Promise<0>: $Resolution } }
   flotilla value restoreFrom:
@@ -189,14 +189,14 @@ exports:
         arg1: $Logging,
         arg2: $Metrics,
         arg3?: { furtherGroups?: number, versions?: $VersionRange },
-        returns: { Promise<0>: $RunningNode },
+        returns: { Promise<0>: $RunningNode }
       }
   flotilla value verifyBackup:
     ():
       {
         arg0: string,
         arg1?: { (): { arg0: { bytes: number, of: number }, returns: void } },
-        returns: { Promise<0>: { backup: $BackupSummary, damages: { Array<0>: string } } },
+        returns: { Promise<0>: { backup: $BackupSummary, damages: { Array<0>: string } } }
       }
   flotilla value verifyStopped:
     (): { arg0: $StoppedNodeAddress, arg1: $OnProgress, returns: { Promise<0>: $Verification } }
@@ -228,7 +228,7 @@ exports:
       '"SHUTTING_DOWN"',
       '"TOO_MANY_REQUESTS"',
       '"UNREACHABLE"',
-      '"UPGRADE_NEEDED"',
+      '"UPGRADE_NEEDED"'
     ]
   flotilla/client type Event: $Event
   flotilla/client type EventInput: $EventInput
@@ -285,11 +285,11 @@ exports:
             '"SHUTTING_DOWN"',
             '"TOO_MANY_REQUESTS"',
             '"UNREACHABLE"',
-            '"UPGRADE_NEEDED"',
+            '"UPGRADE_NEEDED"'
           ],
         arg1: string,
         arg2?: { cause?: unknown, leader?: string },
-        returns: $FlotillaError,
+        returns: $FlotillaError
       }
   flotilla/client value Receipt:
     new(): { arg0: $EventId, arg1: number, arg2: $ReceiptEntry, arg3: boolean, returns: $Receipt }
@@ -325,36 +325,36 @@ types:
   $ClientOptions:
     connectTimeoutMs?: number
     followLeader?: boolean
-    hosts?: [string, { Array<0>: string }]
+    hosts?: [ string, { Array<0>: string } ]
     maxEventBytes?: number
     onRetry?: { (): { arg0: $Retry, returns: void } }
-    onUnknown?: ['"fail"', '"retry"']
+    onUnknown?: [ '"fail"', '"retry"' ]
     stream?: string
     timeoutMs?: number
   $ConfigInput:
-    env: { "[key]": [string, undefined] }
+    env: { "[key]": [ string, undefined ] }
     flags:
       {
-        actor-id?: [string, "true", { Array<0>: string }],
-        advertise?: [string, "true", { Array<0>: string }],
-        config?: [string, "true", { Array<0>: string }],
-        data-dir?: [string, "true", { Array<0>: string }],
-        election-timeout?: [string, "true", { Array<0>: string }],
-        heartbeat-interval?: [string, "true", { Array<0>: string }],
-        host?: [string, "true", { Array<0>: string }],
-        http-port?: [string, "true", { Array<0>: string }],
-        insecure?: [string, "true", { Array<0>: string }],
-        log-dest?: [string, "true", { Array<0>: string }],
-        log?: [string, "true", { Array<0>: string }],
-        max-age?: [string, "true", { Array<0>: string }],
-        max-bytes?: [string, "true", { Array<0>: string }],
-        max-cache-memory?: [string, "true", { Array<0>: string }],
-        max-event-bytes?: [string, "true", { Array<0>: string }],
-        max-events?: [string, "true", { Array<0>: string }],
-        min-free-space?: [string, "true", { Array<0>: string }],
-        peer-addr?: [string, "true", { Array<0>: string }],
-        port?: [string, "true", { Array<0>: string }],
-        segment-bytes?: [string, "true", { Array<0>: string }],
+        actor-id?: [ string, "true", { Array<0>: string } ],
+        advertise?: [ string, "true", { Array<0>: string } ],
+        config?: [ string, "true", { Array<0>: string } ],
+        data-dir?: [ string, "true", { Array<0>: string } ],
+        election-timeout?: [ string, "true", { Array<0>: string } ],
+        heartbeat-interval?: [ string, "true", { Array<0>: string } ],
+        host?: [ string, "true", { Array<0>: string } ],
+        http-port?: [ string, "true", { Array<0>: string } ],
+        insecure?: [ string, "true", { Array<0>: string } ],
+        log-dest?: [ string, "true", { Array<0>: string } ],
+        log?: [ string, "true", { Array<0>: string } ],
+        max-age?: [ string, "true", { Array<0>: string } ],
+        max-bytes?: [ string, "true", { Array<0>: string } ],
+        max-cache-memory?: [ string, "true", { Array<0>: string } ],
+        max-event-bytes?: [ string, "true", { Array<0>: string } ],
+        max-events?: [ string, "true", { Array<0>: string } ],
+        min-free-space?: [ string, "true", { Array<0>: string } ],
+        peer-addr?: [ string, "true", { Array<0>: string } ],
+        port?: [ string, "true", { Array<0>: string } ],
+        segment-bytes?: [ string, "true", { Array<0>: string } ]
       }
     readFile: { (): { arg0: string, returns: string } }
   $Damage:
@@ -369,7 +369,7 @@ types:
     actor: number
     dataDir: string
     stream: string
-    through: [$DumpEnd, undefined]
+    through: [ $DumpEnd, undefined ]
   $DumpSink:
     begin: { (): { arg0: { incarnation: string }, returns: { Promise<0>: void } } }
     events: { (): { arg0: { Array<0>: $EventJson }, returns: { Promise<0>: boolean } } }
@@ -379,36 +379,34 @@ types:
   $Event:
     (class): "true"
     actor: number
-    contentType: [string, undefined]
+    contentType: [ string, undefined ]
     counter: number
     data: Uint8Array
     id: string
     json: { (): { returns: unknown } }
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
-    parentId: [string, undefined]
+    parentId: [ string, undefined ]
     text: { (): { returns: string } }
     timestamp: Date
     timestampMs: number
     toJSON: { (): { returns: $EventJson } }
-    type: [string, undefined]
+    type: [ string, undefined ]
   $EventId:
     actor: number
     counter: number
   $EventInput:
     contentType?: string
-    data?: [Uint8Array, string]
-    metadata?: [{ Map<0>: string, Map<1>: string }, { "[key]": string }]
+    data?: [ Uint8Array, string ]
+    metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
     namespace: string
     parentId?: string
     type?: string
   $EventIterator:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: $EventIterator } }
-    next:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event }] } } }
-    return:
-      { (): { returns: { Promise<0>: [{ IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event }] } } }
+    next: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event } ] } } }
+    return: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: $Event } ] } } }
   $EventJson:
     contentType?: string
     data?: string
@@ -420,18 +418,18 @@ types:
     timestamp: string
     type?: string
   $EventSource:
-    contentTypeOf: { (): { arg0: number, returns: [string, undefined] } }
+    contentTypeOf: { (): { arg0: number, returns: [ string, undefined ] } }
     dataOf: { (): { arg0: number, returns: Uint8Array } }
-    metadataOf: { (): { arg0: number, returns: [undefined, { Map<0>: string, Map<1>: string }] } }
+    metadataOf: { (): { arg0: number, returns: [ undefined, { Map<0>: string, Map<1>: string } ] } }
     namespaceOf: { (): { arg0: number, returns: string } }
-    parentOf: { (): { arg0: number, returns: [$EventId, undefined] } }
-    typeOf: { (): { arg0: number, returns: [string, undefined] } }
+    parentOf: { (): { arg0: number, returns: [ $EventId, undefined ] } }
+    typeOf: { (): { arg0: number, returns: [ string, undefined ] } }
   $FlotillaClient:
     (class): "true"
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
     append: { (): { arg0: { Array<0>: $EventInput }, returns: { Promise<0>: $Receipt } } }
     close: { (): { returns: { Promise<0>: void } } }
-    drained: { (): { returns: [undefined, { Promise<0>: void }] } }
+    drained: { (): { returns: [ undefined, { Promise<0>: void } ] } }
     formCluster: { (): { arg0: { Array<0>: string }, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, returns: { Promise<0>: $Event } } }
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
@@ -451,7 +449,7 @@ types:
             arg0?:
               {
                 backwards?: boolean,
-                consistency?: ['"confirmed"', '"local"'],
+                consistency?: [ '"confirmed"', '"local"' ],
                 endAt?: string,
                 endBefore?: string,
                 fromNow?: boolean,
@@ -462,15 +460,15 @@ types:
                 onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
-                since?: [Date, number],
+                since?: [ Date, number ],
                 startAfter?: string,
                 startAt?: string,
-                until?: [Date, number],
+                until?: [ Date, number ]
               },
-            returns: $EventIterator,
-          },
+            returns: $EventIterator
+          }
       }
-    transferLeadership: { (): { arg0?: number, returns: { Promise<0>: [number, undefined] } } }
+    transferLeadership: { (): { arg0?: number, returns: { Promise<0>: [ number, undefined ] } } }
     writable: boolean
   $FlotillaError:
     (class): "true"
@@ -501,9 +499,9 @@ types:
         '"SHUTTING_DOWN"',
         '"TOO_MANY_REQUESTS"',
         '"UNREACHABLE"',
-        '"UPGRADE_NEEDED"',
+        '"UPGRADE_NEEDED"'
       ]
-    leader: [string, undefined]
+    leader: [ string, undefined ]
     name: '"FlotillaError"'
     retryable: boolean
   $FormerSelf:
@@ -513,7 +511,7 @@ types:
     reason: string
   $HardState:
     term: number
-    vote: [number, undefined]
+    vote: [ number, undefined ]
   $IdempotentProducer:
     (class): "true"
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
@@ -528,16 +526,16 @@ types:
     why?: string
   $InspectedGroup:
     group: number
-    hardState: [$HardState, string]
-    incarnation: [string, undefined]
-    marker: [$Marker, string]
-    membership: [$Membership, undefined]
+    hardState: [ $HardState, string ]
+    incarnation: [ string, undefined ]
+    marker: [ $Marker, string ]
+    membership: [ $Membership, undefined ]
     segments: { Array<0>: $InspectedSegment }
   $InspectedNode:
     actor: number
     bytes: number
     groups: { Array<0>: $InspectedGroup }
-    identity: [$NodeIdentity, string]
+    identity: [ $NodeIdentity, string ]
     path: string
   $InspectedSegment:
     bytes: number
@@ -545,7 +543,7 @@ types:
     counters?: { from: number, to: number }
     records?: { from: number, to: number }
     sequence: number
-    state: ['"ahead"', '"damaged"', '"open"', '"sealed"']
+    state: [ '"ahead"', '"damaged"', '"open"', '"sealed"' ]
     terms?: { from: number, to: number }
     why?: string
   $LogDestination:
@@ -553,16 +551,16 @@ types:
     - { kind: '"file"', path: string }
     - { kind: '"stdout"' }
   $LogLevels:
-    default: ['"debug"', '"error"', '"info"', '"silent"', '"warn"']
+    default: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ]
     modules:
       {
-        api?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        formation?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        http?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        node?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        peer?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        raft?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
-        storage?: ['"debug"', '"error"', '"info"', '"silent"', '"warn"'],
+        api?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        formation?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        http?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        node?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        peer?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        raft?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ],
+        storage?: [ '"debug"', '"error"', '"info"', '"silent"', '"warn"' ]
       }
   $LogOptions:
     after?: { incarnation: string, tail: $LogTail }
@@ -576,13 +574,13 @@ types:
     eventCount: number
     firstCounter: number
     index: number
-    kind: ['"configuration"', '"events"', '"log-begin"', '"no-op"', '"producer"', '"settings"']
+    kind: [ '"configuration"', '"events"', '"log-begin"', '"no-op"', '"producer"', '"settings"' ]
     payload: Uint8Array
     previousChecksum: number
     term: number
     timeMs: number
   $LogStart:
-    checkpoint: [Uint8Array, undefined]
+    checkpoint: [ Uint8Array, undefined ]
     clusterId: string
     confirmed: boolean
     incarnation: string
@@ -601,8 +599,7 @@ types:
   $Logging:
     fatal: { (): { arg0: { "[key]": unknown }, arg1: string, returns: void } }
     flush: { (): { returns: { Promise<0>: void } } }
-    logger:
-      { (): { arg0: ['"api"', '"formation"', '"http"', '"node"', '"peer"', '"raft"', '"storage"'], returns: $Logger } }
+    logger: { (): { arg0: [ '"api"', '"formation"', '"http"', '"node"', '"peer"', '"raft"', '"storage"' ], returns: $Logger } }
     reopen: { (): { returns: void } }
   $LoggingOptions:
     actor: number
@@ -705,14 +702,14 @@ types:
     lag: number
     lastIndex: number
     reachable: boolean
-    role: ['"candidate"', '"follower"', '"leader"', '"learner"', undefined]
+    role: [ '"candidate"', '"follower"', '"leader"', '"learner"', undefined ]
     term: number
     version: string
   $OnProgress:
     (): { arg0: { file: string, records: number }, returns: void }
   $ReadOptions:
     backwards?: boolean
-    consistency?: ['"confirmed"', '"local"']
+    consistency?: [ '"confirmed"', '"local"' ]
     endAt?: string
     endBefore?: string
     fromNow?: boolean
@@ -723,14 +720,14 @@ types:
     onReconnect?: { (): { arg0: $FlotillaError, returns: void } }
     onStarted?: { (): { arg0: $ReadStarted, returns: void } }
     signal?: AbortSignal
-    since?: [Date, number]
+    since?: [ Date, number ]
     startAfter?: string
     startAt?: string
     tail?: boolean
-    until?: [Date, number]
+    until?: [ Date, number ]
   $ReadStarted:
     confirmed: boolean
-    endId: [string, undefined]
+    endId: [ string, undefined ]
     incarnation: string
   $Receipt:
     (class): "true"
@@ -748,7 +745,7 @@ types:
     incarnation: string
     logIndex: number
     term: number
-  $Remedy: ['"refetch"', '"replace"', '"start"']
+  $Remedy: [ '"refetch"', '"replace"', '"start"' ]
   $Resolution:
     - { config: $ServerConfig }
     - { problems: { Array<0>: string } }
@@ -758,7 +755,7 @@ types:
     backupDirectory: string
     dataDir: string
     onProgress?: { (): { arg0: number, returns: void } }
-    point?: [{ counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number }]
+    point?: [ { counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number } ]
   $RestorePoint:
     - { counter: number, id?: $EventId, kind: '"event"' }
     - { kind: '"time"', utcMs: number }
@@ -775,8 +772,8 @@ types:
   $RunningNode:
     actor: number
     address: string
-    httpPort: [number, undefined]
-    replicas: [internal, undefined]
+    httpPort: [ number, undefined ]
+    replicas: [ internal, undefined ]
     stop: { (): { arg0: string, returns: { Promise<0>: void } } }
     stopped: { Promise<0>: { error?: unknown } }
   $ServerConfig:
@@ -788,11 +785,11 @@ types:
     eventDataBytes: number
     heartbeatIntervalMs: number
     host: string
-    httpPort: [number, undefined]
+    httpPort: [ number, undefined ]
     insecure: boolean
     logDestination: $LogDestination
     logLevels: $LogLevels
-    minFreeBytes: [number, undefined]
+    minFreeBytes: [ number, undefined ]
     peerAddresses: { Array<0>: string }
     port: number
     retention: $StreamSettings_2
@@ -801,7 +798,7 @@ types:
   $ServerOption:
     argument?: string
     default?: string
-    group: ['"Cluster"', '"Logs"', '"Network"', '"Settings"', '"Storage"']
+    group: [ '"Cluster"', '"Logs"', '"Network"', '"Settings"', '"Storage"' ]
     repeatable?: "true"
     short?: string
     summary: string
@@ -809,23 +806,23 @@ types:
     actor: number
     dataDir: string
   $StreamChanges:
-    maxAgeMs?: ["null", number]
-    maxBytes?: ["null", number]
-    maxEvents?: ["null", number]
+    maxAgeMs?: [ "null", number ]
+    maxBytes?: [ "null", number ]
+    maxEvents?: [ "null", number ]
   $StreamInfo:
     beginIndex: number
     events: number
-    firstId: ["null", string]
+    firstId: [ "null", string ]
     incarnation: string
-    lastId: ["null", string]
+    lastId: [ "null", string ]
     name: string
     nextCounter: number
     settings: $StreamSettings
     storedBytes: number
   $StreamSettings:
-    maxAgeMs: ["null", number]
-    maxBytes: ["null", number]
-    maxEvents: ["null", number]
+    maxAgeMs: [ "null", number ]
+    maxBytes: [ "null", number ]
+    maxEvents: [ "null", number ]
   $StreamSettings_2:
     maxAgeMs?: number
     maxBytes?: number
@@ -843,7 +840,7 @@ types:
     actorId: number
     clusterId: string
     directory: string
-    streams: [undefined, { Array<0>: $SurvivingStream }]
+    streams: [ undefined, { Array<0>: $SurvivingStream } ]
   $SurvivorOptions:
     actor: number
     dataDir: string
