@@ -17,7 +17,6 @@ const PROGRAM = unrestricted('this program');
 /** A cluster of one in this process; resolves when it serves. */
 async function startHere(context: TestContext): Promise<RunningNode> {
   const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-embedded-'));
-  context.after(() => rm(dataDir, { recursive: true, force: true }));
   const flags = { 'data-dir': dataDir, port: '0', 'http-port': '0', 'watchdog-timeout': '0', log: 'silent' };
   const resolved = await resolveConfig({ flags, env: {}, readFile: () => '' });
   assert.ok('config' in resolved, JSON.stringify(resolved));
@@ -25,6 +24,7 @@ async function startHere(context: TestContext): Promise<RunningNode> {
   const logging = createLogging({ levels, destination, actor, onDrop: () => undefined });
   const node = await startNode(resolved.config, logging, createMetrics());
   context.after(() => node.stop('the test is over'));
+  context.after(() => rm(dataDir, { recursive: true, force: true }));
   for (;;) {
     const leader = [...(node.streams?.all ?? [])][0]?.group.leader;
     if (leader !== undefined) return node;

@@ -85,7 +85,7 @@ test('what a filter begins with holds of every namespace that it matches', () =>
     fc.property(terms, name, (each, parts) => {
       const { prefixes, matches } = compileNamespaces(each);
       const namespace = parts.join('');
-      assert.ok(!matches(namespace) || prefixes.some((prefix) => namespace.startsWith(prefix)), namespace);
+      assert.ok(!matches(namespace) || prefixes.some((prefix) => `${namespace}\0`.startsWith(prefix)), namespace);
     }),
     { numRuns: 2000 },
   );
