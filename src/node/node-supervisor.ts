@@ -195,6 +195,7 @@ class NodeSupervisor {
       const storage = await this.openSoundStorage({
         onFailure: (error) => run.node?.fail(error),
         isDiskOk: () => run.space?.pressure === 'ok',
+        spareBytes: () => (run.space === undefined ? 0 : run.space.freeBytes - run.space.thresholdBytes),
         // A node that joins makes its first two groups whatever the disk says.
         hasSpaceFor: (bytes) =>
           directory.identity.clusterId === undefined ||
@@ -247,7 +248,7 @@ class NodeSupervisor {
 
   /** Damage that bars voting is found here; where others have the data, the node begins anew. */
   private async openSoundStorage(
-    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceFor'>,
+    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceFor' | 'spareBytes'>,
   ): Promise<LevelStorage> {
     const { directory, metrics, logging } = this.parts;
     const { segmentBytes } = this;

@@ -44,6 +44,8 @@ export interface StorageOptions {
   readonly isDiskOk?: () => boolean;
   /** Whether so many bytes fit, and leave the ballast alone, which the next start needs. Default: they do. */
   readonly hasSpaceFor?: (bytes: number) => boolean;
+  /** The free space above the minimum at which writes are refused. Default: unlimited. */
+  readonly spareBytes?: () => number;
   /** Told of damage and its repair. */
   readonly observer?: HealingObserver;
   /** Called once, with the first failure: the process must stop, and verify its data on the next start. */
@@ -95,6 +97,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     segmentBytes = defaultSegmentBytes(),
     isDiskOk = () => true,
     hasSpaceFor = () => true,
+    spareBytes = () => Number.POSITIVE_INFINITY,
     observer = UNOBSERVED,
     onFailure,
   }: StorageOptions) {
@@ -117,7 +120,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
         disk,
         segmentBytes,
         openFiles: new OpenFiles(disk),
-        hasSpaceFor: (bytes) => isDiskOk() && hasSpaceFor(bytes),
+        hasSpaceFor: (bytes) => isDiskOk() && bytes <= spareBytes(),
         mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
       },
       healing: this.healing,
