@@ -31,7 +31,9 @@ function databaseOf(cluster: Cluster, node: ClusterNode, which: 'sealed' | 'open
 }
 
 function recordsFile(database: string): string {
-  const name = readdirSync(database).find((file) => /\.(log|ldb)$/.test(file));
+  const name = readdirSync(database).find(
+    (file) => /\.(log|ldb)$/.test(file) && statSync(join(database, file)).size > 0,
+  );
   assert.ok(name !== undefined, database);
   return join(database, name);
 }
