@@ -27,7 +27,7 @@ const SETS = {
   fast: (file) => !LONG.includes(file),
   long: (file) => LONG.includes(file),
   unit: isQuick,
-  soak: (file) => /^import .*\/scale\.js';$/m.test(readFileSync(file, 'utf8')),
+  soak: (file) => /^import .*\/(scale|fast-check)\.js';$/m.test(readFileSync(file, 'utf8')),
 };
 const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { ByteSink, ByteSource } from '../../src/base/index.js';
+import { fc } from '../support/fast-check.js';
 
 test('what was written is read again, in as few bytes as it takes', () => {
   const bits = fc.integer({ min: 0, max: 53 });

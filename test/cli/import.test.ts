@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { ImportedIds } from '../../cli/events/import.js';
 import { actorId, counter, LIMITS } from '../../src/base/index.js';
 import { type EventId, formatEventId } from '../../src/event/index.js';
+import { fc } from '../support/fast-check.js';
 
 const idOf = (count: number, actor: number): EventId => ({ counter: counter(count), actor: actorId(actor) });
 

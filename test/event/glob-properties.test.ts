@@ -1,8 +1,8 @@
 /** The glob matcher against its plain reference, on generated patterns and names. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { compileGlob } from '../../src/event/index.js';
+import { fc } from '../support/fast-check.js';
 import { referenceGlob } from './glob-reference.js';
 
 const patternText = fc.string({

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { checkNamespace, checkStreamName, isSystemNamespace, namespaceProblem } from '../../src/event/index.js';
 import { utf8Length } from '../../src/event/text.js';
+import { fc } from '../support/fast-check.js';
 
 describe('namespace', () => {
   const taken = [

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { type JsonCutter, LineCutter, ValueCutter } from '../../src/http/events/json-texts.js';
+import { fc } from '../support/fast-check.js';
 
 /** The texts of a body that comes in pieces of this size. */
 function textsOf(cutter: JsonCutter, body: string, size = Number.POSITIVE_INFINITY): string[] {

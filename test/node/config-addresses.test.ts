@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
 import { formatAddress } from '../../src/node/config/index.js';
+import { fc } from '../support/fast-check.js';
 import { refused, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: addresses', () => {

@@ -1,11 +1,11 @@
 /** What time a group says that it is, by the clocks of its voters. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { type ActorId, actorId, LIMITS } from '../../src/base/index.js';
 import { type Configuration, majorityOf } from '../../src/raft/index.js';
 import { type ClockReading, type ClockVerdict, GroupTime } from '../../src/raft-group/index.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
+import { fc } from '../support/fast-check.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const SELF = actorId(1);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { groupId, logIndex, term } from '../../src/base/index.js';
 import type { StateMachine } from '../../src/machine/index.js';
 import { HotLog } from '../../src/raft-group/log/hot-log.js';
@@ -8,6 +7,7 @@ import { CacheBudget } from '../../src/raft-group/log/record-cache.js';
 import type { GroupObserver } from '../../src/raft-group/ports.js';
 import { openRecord } from '../../src/wire/index.js';
 import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
+import { fc } from '../support/fast-check.js';
 
 const GROUP = groupId(1);
 const unobserved = {} as GroupObserver;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { type LogIndex, logIndex, term } from '../../src/base/index.js';
 import { LogShape } from '../../src/raft/index.js';
+import { fc } from '../support/fast-check.js';
 
 const EMPTY = { index: logIndex(0), term: term(0) };
 

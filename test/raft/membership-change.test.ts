@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, FlotillaError } from '../../src/base/index.js';
 import {
   type Configuration,
@@ -9,6 +8,7 @@ import {
   leaveJoint,
   type MemberChange,
 } from '../../src/raft/index.js';
+import { fc } from '../support/fast-check.js';
 
 function configuration(voters: number[], outgoing: number[] = [], learners: number[] = []): Configuration {
   return { voters: voters.map(actorId), outgoing: outgoing.map(actorId), learners: learners.map(actorId) };

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { type ActorId, actorId, logIndex } from '../../src/base/index.js';
 import {
   type Configuration,
@@ -10,6 +9,7 @@ import {
   type VoteOutcome,
   voteOutcome,
 } from '../../src/raft/index.js';
+import { fc } from '../support/fast-check.js';
 
 test('majorityOf is more than half', () => {
   assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majorityOf), [1, 2, 2, 3, 3, 4, 4]);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex } from '../../src/base/index.js';
 import { compileGlob, type Event } from '../../src/event/index.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
@@ -9,6 +8,7 @@ import { getEvent } from '../../src/service/streams/events.js';
 import { packBody } from '../../src/wire/index.js';
 import { newReading } from '../support/fakes/reading.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
+import { fc } from '../support/fast-check.js';
 import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
 
 const BEGIN_MS = 1_700_000_000_000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
-import fc from 'fast-check';
 import { logIndex } from '../../src/base/index.js';
+import { fc } from '../support/fast-check.js';
 import { scaled } from '../support/scale.js';
 import {
   append,
@@ -158,6 +158,6 @@ test('the storage does what a list of records does', async (t) => {
         await pair.end();
       }
     }),
-    { numRuns: scaled(6, 60), seed: scaled(1, Date.now()) },
+    { numRuns: scaled(6, 60) },
   );
 });

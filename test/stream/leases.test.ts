@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { Lanes } from '../../src/stream/consumers/lanes.js';
 import { Leases } from '../../src/stream/consumers/leases.js';
 import type { Member } from '../../src/stream/consumers/member.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { openEvent } from '../support/fakes/consumer-group.js';
+import { fc } from '../support/fast-check.js';
 
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { LIMITS, logIndex } from '../../src/base/index.js';
 import { LogPositions } from '../../src/stream/log-positions.js';
+import { fc } from '../support/fast-check.js';
 
 test('it never says more than what stood in the log at that time, whatever it has left out', () => {
   const step = fc.record({ afterMs: fc.oneof(fc.nat(50), fc.nat(1000), fc.nat(100_000)), records: fc.nat(5) });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
 import { unpack } from 'msgpackr';
 import { AssertionFailure, actorId, counter, FlotillaError } from '../../src/base/index.js';
 import type { NewEvent } from '../../src/event/index.js';
 import { type BodyReader, openBody, packBody } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyBatch, normalised } from './event-arbitrary.js';
 
 function readAll(reader: BodyReader): NewEvent[] {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { finish } from '../../src/base/index.js';
 import { compileGlob, formatEventId, type NewEvent } from '../../src/event/index.js';
 import { eventsOf, openingStoredBatch, packBody, selectEvents, selectingEvents } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
 
 const event = (namespace: string): NewEvent => ({ namespace, data: Buffer.from(namespace) });

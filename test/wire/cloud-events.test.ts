@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter } from '../../src/base/index.js';
 import type { Event, NewEvent } from '../../src/event/index.js';
 import {
@@ -10,6 +9,7 @@ import {
   newEventFromCloudEvent,
   newEventFromHeaders,
 } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 
 const REQUIRED = { specversion: '1.0', id: 'a1', source: 'https://shop.example', type: 'placed' };
 const SOURCE = cloudEventSource('i');

@@ -1,4 +1,3 @@
-import fc from 'fast-check';
 import { actorId, counter } from '../../src/base/index.js';
 import {
   BATCH_HEADER_BYTES,
@@ -9,6 +8,7 @@ import {
   writeBatchHeader,
 } from '../../src/event/index.js';
 import type { PackedBody } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 
 /** Any code point that is text by itself. (fast-check's own unit takes a second to set up.) */
 const character = fc

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
 import { eventsOf, eventToJson, newEventFromJson, packBody } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
 
 const event: Event = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
 import { eventFromProto, eventsOf, eventToProto, newEventFromProto, packBody, proto } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
 
 const message: proto.NewEvent = {

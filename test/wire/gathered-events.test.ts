@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
 import { GatheredEvents, packGathered } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyNewEvent, normalised } from './event-arbitrary.js';
 
 const anyEvents: fc.Arbitrary<Event[]> = fc

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { finish } from '../../src/base/index.js';
 import { jsonValueAt } from '../../src/wire/json/json-value.js';
+import { fc } from '../support/fast-check.js';
 
 const valueAt = (text: string, ...path: string[]): unknown => finish(jsonValueAt(text, path));
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { FlotillaError } from '../../src/base/index.js';
 import { checkNewEvent, type NewEvent } from '../../src/event/index.js';
 import { checkPackedBody, eventsOf, type PackedBody, packBody } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 import { anyBatch, storedBatch } from './event-arbitrary.js';
 
 const limits = { eventDataBytes: 1000 };

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import fc from 'fast-check';
 import { FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import {
   decodeScanned,
@@ -12,6 +11,7 @@ import {
   requestSchemas,
   scanMessage,
 } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 
 const schemas = requestSchemas(readFileSync(new URL('../../proto/flotilla.binpb', import.meta.url)));
 const schemaOf = (method: string): MessageSchema => present(schemas.get(`/flotilla.v1.${method}`), method);

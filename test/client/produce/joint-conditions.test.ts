@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter, FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { type Batch, PendingCall } from '../../../src/client/produce/batch.js';
 import { IndependentNumbering } from '../../../src/client/produce/independent-numbering.js';
 import { PendingBatches } from '../../../src/client/produce/pending-batches.js';
 import { type ConditionTerms, compileConditions } from '../../../src/event/index.js';
+import { fc } from '../../support/fast-check.js';
 
 function callOf(namespaces: readonly string[], conditions: readonly ConditionTerms[]): PendingCall {
   const events = namespaces.map((namespace) => ({ namespace, data: Buffer.alloc(0) }));

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
-import fc from 'fast-check';
 import { ERRORS, isErrorCode } from '../../../src/base/index.js';
 import { NOTHING, PROBLEM } from '../../../src/http/openapi/answer-schemas.js';
 import type { Schema } from '../../../src/http/openapi/schema.js';
 import type { Operation } from '../../../src/http/routes/route.js';
 import type { Problem } from '../../../src/http/server/problem.js';
 import { routesOfNobody } from '../../support/clients/http-operations.js';
+import { fc } from '../../support/fast-check.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { scaled } from '../../support/scale.js';
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { counter } from '../../../src/base/index.js';
 import {
   ConsumerGroups,
@@ -11,6 +10,7 @@ import {
   without,
 } from '../../../src/machine/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
+import { fc } from '../../support/fast-check.js';
 
 const nothing = {
   group: 'a',

@@ -1,7 +1,6 @@
 /** What a leader decides about conditions, held against a model that looks through the whole log each time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
 import { compileConditions, type LastEvent } from '../../../src/event/index.js';
 import {
@@ -12,6 +11,7 @@ import {
   UnplacedEvents,
 } from '../../../src/machine/stream/index.js';
 import { ProducerTable } from '../../../src/machine/stream/producers.js';
+import { fc } from '../../support/fast-check.js';
 
 const ACTOR = actorId(1);
 const BODY = { body: new Uint8Array(1), checksum: 0 };

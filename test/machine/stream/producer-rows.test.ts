@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
-
 import { NO_ROW, ProducerRows } from '../../../src/machine/stream/producer-rows.js';
+import { fc } from '../../support/fast-check.js';
 
 test('it knows what a Map would, whatever is added and taken out', () => {
   const id = fc.oneof(

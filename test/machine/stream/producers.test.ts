@@ -1,7 +1,6 @@
 /** What a stream remembers of producers: reached by applying records, bounded, and the same after encoding. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import {
   actorId,
   asciiBytes,
@@ -20,6 +19,7 @@ import {
   openCommand,
   StreamMachine,
 } from '../../../src/machine/stream/index.js';
+import { fc } from '../../support/fast-check.js';
 
 /** A named producer; BERT has no name. */
 const ANNA = { id: 101, name: 'anna' };

@@ -1,7 +1,6 @@
 /** What a leader decides about a stamped batch, by what has taken effect and what it has appended since. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter, LIMITS, type LogIndex, logIndex, term } from '../../../src/base/index.js';
 import type { ProducerStamp } from '../../../src/event/index.js';
 import {
@@ -11,6 +10,7 @@ import {
   ProducerTable,
   StreamAdmission,
 } from '../../../src/machine/stream/index.js';
+import { fc } from '../../support/fast-check.js';
 
 /** A batch in the log of this leader. */
 interface Placed {

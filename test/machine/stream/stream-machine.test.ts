@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import {
   actorId,
   asciiBytes,
@@ -25,6 +24,7 @@ import {
   settingsCommand,
 } from '../../../src/machine/stream/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
+import { fc } from '../../support/fast-check.js';
 
 type Step = Pick<CommittedRecord, 'kind' | 'eventCount' | 'payload'>;
 
