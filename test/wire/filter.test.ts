@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { actorId, counter, finish } from '../../src/base/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
 import { matchesLike, parseLike } from '../../src/wire/filter/like.js';
 import { compileFilter, type FilterTerms } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
 
 const EVENT: Event = {
   id: { counter: counter(7), actor: actorId(1) },
