@@ -145,9 +145,13 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const taken: Proposal<C>[] = [];
     let { nextCounter: firstCounter } = this.parts.log.tail;
     let bytes = 0;
+    let events = 0;
     for (let next: Proposal<C> | undefined = first; next !== undefined; next = queue.next()) {
       bytes += next.command.payloadBytes;
-      if (taken.length > 0 && (next.command.kind !== kind || bytes > LIMITS.entryBytes)) break;
+      // Empty events take almost no bytes, but indexing a record needs memory for each of its events.
+      events += next.command.eventCount;
+      const isFull = bytes > LIMITS.entryBytes || events > LIMITS.eventsPerBatch;
+      if (taken.length > 0 && (next.command.kind !== kind || isFull)) break;
       taken.push(next);
       queue.appended(next, { index, firstCounter });
       firstCounter = counter(firstCounter + next.command.eventCount);

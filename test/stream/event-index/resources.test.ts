@@ -208,3 +208,12 @@ test('a latest read that retention overtakes reports the gap', async () => {
   const reading = readWith(stream, { latest: true }, [], () => (++parts === 2 ? retain() : undefined));
   await assert.rejects(reading, { code: 'POSITION_REMOVED' });
 });
+
+test('batches of empty events do not add up to a record with more events than a batch may have', async () => {
+  const cluster = new TestCluster({ founders: [1] });
+  await cluster.elect(1);
+  const body = batch(40_000, 0);
+  const fates = [body, body].map((each) => fateOf(cluster.stream(1).submit(each)));
+  await cluster.commitIsKnown();
+  assert.equal(new Set(fates.map(({ value }) => value?.index)).size, 2);
+});
