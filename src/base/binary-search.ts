@@ -1,5 +1,5 @@
 /** Position of the first value for which `holds`, which is false for the first ones and true from some on. */
-export function firstWhere<Value>(values: readonly Value[], holds: (value: Value) => boolean): number {
+export function firstWhere<Value>(values: ArrayLike<Value>, holds: (value: Value) => boolean): number {
   let low = 0;
   let high = values.length;
   while (low < high) {

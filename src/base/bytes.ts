@@ -9,8 +9,8 @@ const TWO_POW_32 = 2 ** 32;
 
 /** Little-endian unsigned 64 bits; only values that a number holds exactly. */
 export function writeUint64(view: DataView, offset: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, `not an unsigned safe integer: ${value}`);
-  view.setUint32(offset, value % TWO_POW_32, true);
+  if (!Number.isSafeInteger(value) || value < 0) assert(false, `not an unsigned safe integer: ${value}`);
+  view.setUint32(offset, value >>> 0, true);
   view.setUint32(offset + 4, Math.floor(value / TWO_POW_32), true);
 }
 

@@ -18,6 +18,9 @@ type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
 /** The audit log records a multiplexed call under the name of the plain one. */
 const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.EventService/Read' } as const;
 
+/** Reads that start together finish together. Staggering them lets the client work while the node does. */
+const READS_PER_TURN = 16;
+
 const NO_RESPONSE = new Uint8Array(0);
 
 /** proto/flotilla/v1/multiplex_service.proto. */
@@ -75,7 +78,15 @@ class MultiplexSession {
       );
     if (this.answers.length > LIMITS.multiplexQueuedAnswers)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
-    for (const { callId, action, creditBytes } of commands) {
+    return this.executeInTurns(commands);
+  }
+
+  private executeInTurns(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
+    let reads = 0;
+    for (const [at, { callId, action, creditBytes }] of commands.entries()) {
+      if (this.isClosed) return undefined;
+      if (action?.$case === 'read' && ++reads > READS_PER_TURN)
+        return nextTurn().then(() => this.executeInTurns(commands.slice(at)));
       if (action === undefined) this.calls.get(callId)?.addCredit(creditBytes);
       else if (action.$case === 'cancel') this.calls.get(callId)?.cancel();
       else this.start(callId, action, creditBytes);

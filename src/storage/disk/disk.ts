@@ -44,8 +44,6 @@ export interface DatabaseReader {
 }
 
 export interface FileOptions {
-  /** Reads are small and usually hit the page cache, so they may run on the event loop. */
-  readonly hasSmallReads?: boolean;
   /** After a crash, a start needs space to write once more what is in it. */
   readonly isJournal?: boolean;
 }
@@ -54,6 +52,8 @@ export interface FileOptions {
 export interface DiskFile {
   /** So many bytes from `position` on, by default its first; fewer where it is shorter. */
   read(bytes: number, position?: number): Promise<Uint8Array>;
+  /** Reads on the event loop. Returns undefined if that might block it, or if the file is too short. */
+  readInline?(bytes: number, position: number): Uint8Array | undefined;
   /**
    * Hands the bytes to the operating system before it returns: they survive the end of this process, and with {@link
    * sync} a power cut.

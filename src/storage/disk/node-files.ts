@@ -9,7 +9,7 @@ const INLINE_READ_BYTES = 64 * 1024;
 const inlineReads = new InlineReads();
 
 /**
- * Limits the reads of databases and indexes that this process has in libuv's thread pool. Writes need those threads
+ * Limits the reads of databases and files that this process has in libuv's thread pool. Writes need those threads
  * too, and the results of hundreds of reads would all arrive in one turn of the event loop.
  */
 export const pooledReads = new Semaphore(4);
@@ -26,9 +26,9 @@ export const nodeFiles: FileSystem = {
       await file.close();
     }
   },
-  async openFile(path, options) {
+  async openFile(path) {
     const handle = await orUndefined(open(path, 'r+'));
-    return handle === undefined ? undefined : new NodeFile(handle, options?.hasSmallReads === true);
+    return handle === undefined ? undefined : new NodeFile(handle);
   },
   rename,
   remove: (path) => rm(path, { recursive: true, force: true }),
@@ -41,24 +41,23 @@ export const nodeFiles: FileSystem = {
 
 class NodeFile implements DiskFile {
   private readonly handle: FileHandle;
-  private readonly hasSmallReads: boolean;
 
-  constructor(handle: FileHandle, hasSmallReads: boolean) {
+  constructor(handle: FileHandle) {
     this.handle = handle;
-    this.hasSmallReads = hasSmallReads;
+  }
+
+  readInline(bytes: number, position: number): Uint8Array | undefined {
+    const startMs = performance.now();
+    if (bytes > INLINE_READ_BYTES || !inlineReads.areAllowed(startMs)) return undefined;
+    const content = Buffer.allocUnsafe(bytes);
+    const length = readSync(this.handle.fd, content, 0, bytes, position);
+    inlineReads.record(startMs, performance.now());
+    return length === bytes ? content : undefined;
   }
 
   async read(bytes: number, position = 0): Promise<Uint8Array> {
-    const startMs = performance.now();
-    if (this.hasSmallReads && bytes <= INLINE_READ_BYTES && inlineReads.areAllowed(startMs)) {
-      const pooled = Buffer.allocUnsafe(bytes);
-      const length = readSync(this.handle.fd, pooled, 0, bytes, position);
-      inlineReads.record(startMs, performance.now());
-      return length === bytes ? pooled : pooled.subarray(0, length);
-    }
     const content = Buffer.allocUnsafeSlow(bytes);
-    const read = (): Promise<{ bytesRead: number }> => this.handle.read(content, 0, bytes, position);
-    const { bytesRead } = await (this.hasSmallReads ? pooledReads.run(read) : read());
+    const { bytesRead } = await pooledReads.run(() => this.handle.read(content, 0, bytes, position));
     return content.subarray(0, bytesRead);
   }
 

@@ -38,18 +38,18 @@ export class StoredIndexFolder implements IndexFolder {
     return this.run(async () => (await unlessCode('ENOENT', this.settings.disk.list(this.directory))) ?? []);
   }
 
-  async read(name: string, position: number, bytes: number): Promise<Uint8Array> {
+  read(name: string, position: number, bytes: number): Uint8Array | Promise<Uint8Array> {
     this.requireOpen();
     const path = this.paths.get(name) ?? this.remember(name);
-    let content: Uint8Array | undefined;
     try {
-      content = await this.settings.openFiles.read(path, position, bytes);
+      return this.settings.openFiles.readInline(path, position, bytes) ?? this.readInPool(path, position, bytes);
     } catch (cause) {
-      const isCorrupt = systemCodeOf(cause) === 'EIO' || systemCodeOf(cause) === 'EISDIR';
-      throw new IndexFault(isCorrupt ? 'corrupt' : 'unavailable', `cannot read ${path}: ${messageOf(cause)}`, {
-        cause,
-      });
+      return failRead(path, cause);
     }
+  }
+
+  private async readInPool(path: string, position: number, bytes: number): Promise<Uint8Array> {
+    const content = await this.settings.openFiles.read(path, position, bytes).catch((cause) => failRead(path, cause));
     if (content?.byteLength === bytes) return content;
     throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`);
   }
@@ -139,4 +139,9 @@ async function unlessCode<Result>(code: string, operation: Promise<Result>): Pro
     if (systemCodeOf(error) === code) return undefined;
     throw error;
   }
+}
+
+function failRead(path: string, cause: unknown): never {
+  const isCorrupt = systemCodeOf(cause) === 'EIO' || systemCodeOf(cause) === 'EISDIR';
+  throw new IndexFault(isCorrupt ? 'corrupt' : 'unavailable', `cannot read ${path}: ${messageOf(cause)}`, { cause });
 }

@@ -25,6 +25,13 @@ export class OpenFiles {
     return this.files.size;
   }
 
+  /** Returns undefined if the caller must use {@link read}. */
+  readInline(path: string, position: number, bytes: number): Uint8Array | undefined {
+    const entry = this.files.get(path);
+    if (entry !== undefined) entry.lastUse = ++this.uses;
+    return entry?.file?.readInline?.(bytes, position);
+  }
+
   /** Returns undefined if the file does not exist, and fewer bytes if it is too short. */
   async read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
     const entry = this.files.get(path) ?? this.open(path);
@@ -52,7 +59,7 @@ export class OpenFiles {
   private open(path: string): OpenFile {
     if (this.files.size >= this.limit)
       this.close([...this.files].reduce((oldest, each) => (each[1].lastUse < oldest[1].lastUse ? each : oldest))[0]);
-    const opening = this.disk.openFile(path, { hasSmallReads: true });
+    const opening = this.disk.openFile(path);
     const entry = { opening, file: undefined, readers: 0, lastUse: 0, isEvicted: false };
     this.files.set(path, entry);
     return entry;

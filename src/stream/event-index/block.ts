@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { ByteSink, ByteSource } from '../../base/index.js';
+import { compareKeyAt, keyAt, keyEnd } from './entries.js';
 import { IndexFault } from './folder.js';
 
 /*
@@ -52,8 +53,7 @@ export class Block {
   }
 
   key(row: number): string {
-    const start = this.startOf(row);
-    return this.bytes.toString('latin1', start + 2, start + 2 + this.uint16(start));
+    return keyAt(this.bytes, this.startOf(row));
   }
 
   row(row: number): Row {
@@ -67,15 +67,7 @@ export class Block {
 
   /** Negative if the row's key is less than `key`, and 0 if they are equal. */
   compareKey(row: number, key: string): number {
-    const { bytes } = this;
-    const start = this.startOf(row) + 2;
-    const length = this.uint16(start - 2);
-    const shared = Math.min(length, key.length);
-    for (let at = 0; at < shared; at++) {
-      const difference = (bytes[start + at] ?? 0) - key.charCodeAt(at);
-      if (difference !== 0) return difference;
-    }
-    return length - key.length;
+    return compareKeyAt(this.bytes, this.startOf(row), key);
   }
 
   /** The first row at or after a key and log index, or `rows` if there is none. */
@@ -92,8 +84,7 @@ export class Block {
   }
 
   private afterKey(row: number): ByteSource {
-    const start = this.startOf(row);
-    return new ByteSource(this.bytes, start + 2 + this.uint16(start));
+    return new ByteSource(this.bytes, keyEnd(this.bytes, this.startOf(row)));
   }
 
   private startOf(row: number): number {

@@ -38,7 +38,7 @@ export class CopyFiles {
     return this.files.map(({ name }) => name);
   }
 
-  read(address: number, length: number): Promise<Uint8Array> {
+  read(address: number, length: number): Uint8Array | Promise<Uint8Array> {
     const file = this.files[firstWhere(this.files, (each) => each.address > address) - 1];
     if (file === undefined) throw new IndexFault('corrupt', `the file with the event copy at ${address} is missing`);
     return this.folder.read(file.name, address - file.address, length);

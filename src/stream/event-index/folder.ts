@@ -11,7 +11,7 @@ export interface IndexFolder {
   readonly hasSpaceFor: (bytes: number) => boolean;
   list(): Promise<string[]>;
   /** Reads exactly `bytes` bytes. */
-  read(name: string, position: number, bytes: number): Promise<Uint8Array>;
+  read(name: string, position: number, bytes: number): Uint8Array | Promise<Uint8Array>;
   /** Opens or creates a file, runs `fill`, and fsyncs the content. */
   write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void>;
   /** Renames a file, and makes all names in the directory durable. */

@@ -95,8 +95,10 @@ export class IndexTree {
     return Buffer.from(copies.sink.from(address - copies.address).subarray(0, length));
   }
 
-  async events({ address, length, first }: Pick<Posting, 'address' | 'length' | 'first'>): Promise<Event[]> {
-    return readCopy(await this.read(address, length), this.seed, first);
+  events({ address, length, first }: Pick<Posting, 'address' | 'length' | 'first'>): Event[] | Promise<Event[]> {
+    const decode = (copy: Uint8Array): Event[] => readCopy(copy, this.seed, first);
+    const copy = this.read(address, length);
+    return copy instanceof Promise ? copy.then(decode) : decode(copy);
   }
 
   /** Starts a new active table. No record may be half added, and no table frozen. */

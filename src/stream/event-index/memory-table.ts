@@ -1,5 +1,6 @@
 import { assert, ByteSink, ByteSource, firstWhere, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { compareKeyAt, keyAt, keyEnd, sortEntries } from './entries.js';
 import {
   type IndexPart,
   type KeyCursor,
@@ -12,25 +13,28 @@ import {
 } from './posting.js';
 import { type CopyTarget, type KeyEntry, RecordKeys } from './record-keys.js';
 import type { RunWriter } from './run-writer.js';
-import { SortedKeys } from './sorted-keys.js';
 
-/** The JavaScript heap that a key uses in addition to its characters, and that a posting uses. */
-const KEY_OVERHEAD_BYTES = 130;
-const POSTING_OVERHEAD_BYTES = 12;
+/** The offset of an entry, and the arrays that sort it. */
+const ENTRY_OVERHEAD_BYTES = 48;
+/** Each sorted group of entries is at least this many times as long as the next. */
+const GROUP_RATIO = 4;
 const POSTINGS_AT_ONCE = 1024;
 
-/** The newest part of an index. A record counts once `tail` has reached it. */
+/** The newest part of an index. A record counts once `tail` has reached it. Entries are sorted on demand. */
 export class MemoryTable implements IndexPart, KeyCursor {
   readonly after: number;
   tail: LogTail;
   readonly copies: CopyTarget;
   /** The size of the records that the table covers. */
   logBytes = 0;
-  private heapBytes = 0;
-  private readonly keys = new SortedKeys();
-  private readonly postings = new ByteSink();
-  /** For each key, where its postings start in `postings`. */
-  private readonly offsets = new Map<string, number[]>();
+  /** One entry per posting, in log order. */
+  private readonly entries = new ByteSink();
+  private readonly offsets: number[] = [];
+  /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
+  private readonly groups: Uint32Array[] = [];
+  private sortedCount = 0;
+  /** The entries as of the last sort. */
+  private bytes = Buffer.alloc(0);
 
   /** Starts a table that continues `previous`. */
   constructor(previous: Pick<IndexPart, 'tail' | 'copyEnd'>, seed: number) {
@@ -44,7 +48,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
   }
 
   get memoryBytes(): number {
-    return this.heapBytes + this.postings.byteLength + this.copies.sink.byteLength;
+    return ENTRY_OVERHEAD_BYTES * this.offsets.length + this.entries.byteLength + this.copies.sink.byteLength;
   }
 
   *adding(record: LogRecord): Work<void> {
@@ -52,9 +56,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
     if (record.kind === 'events' && record.eventCount > 0) {
       for (const entry of yield* new RecordKeys(record).deriving(this.copies)) {
         this.put(entry);
-        if (!this.keys.needsSorting) continue;
-        yield* this.keys.sorting('similar');
-        yield;
+        if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
       }
     }
     this.tail = tailAfter(record);
@@ -62,15 +64,15 @@ export class MemoryTable implements IndexPart, KeyCursor {
   }
 
   *writing(writer: RunWriter): Work<void> {
-    const { bytes } = this.postings;
+    const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
+    const { bytes } = this;
     let written = 0;
-    for (const key of yield* this.keys.sorting('all')) {
-      for (const start of this.offsets.get(key) ?? []) {
-        const source = new ByteSource(bytes, start);
-        const { index, count } = readPosting(source);
-        writer.add(key, bytes, { index, count, start, end: source.position });
-        if (++written % POSTINGS_AT_ONCE === 0) yield;
-      }
+    for (const entry of entries) {
+      if (written++ % POSTINGS_AT_ONCE === 0) yield;
+      const start = keyEnd(bytes, entry);
+      const source = new ByteSource(bytes, start);
+      const { index, count } = readPosting(source);
+      writer.add(keyAt(bytes, entry), bytes, { index, count, start, end: source.position });
     }
     writer.finish();
   }
@@ -80,18 +82,25 @@ export class MemoryTable implements IndexPart, KeyCursor {
   }
 
   seek(key: string): string | undefined {
-    return this.keys.seek(key);
+    let least: string | undefined;
+    for (const group of this.sorted) {
+      const entry = group[this.lowerBound(group, key, 0)];
+      if (entry !== undefined && (least === undefined || compareKeyAt(this.bytes, entry, least) < 0))
+        least = keyAt(this.bytes, entry);
+    }
+    return least;
   }
 
   visit(key: string, { from, to }: Span, backwards: boolean, visitor: PostingVisitor): void {
-    const offsets = this.offsets.get(key);
-    if (offsets === undefined) return;
-    const { bytes } = this.postings;
-    const postingAt = (offset = 0): Posting => readPosting(new ByteSource(bytes, offset));
-    const start = firstWhere(offsets, (offset) => postingAt(offset).index >= from);
-    const end = firstWhere(offsets, (offset) => postingAt(offset).index > to);
-    for (let step = 0; step < end - start; step++)
-      if (!visitor(postingAt(offsets[backwards ? end - 1 - step : start + step]))) return;
+    for (const group of backwards ? this.sorted.toReversed() : this.sorted) {
+      let at = backwards ? this.lowerBound(group, key, to + 1) - 1 : this.lowerBound(group, key, from);
+      for (; at >= 0 && at < group.length; at += backwards ? -1 : 1) {
+        const entry = group[at] ?? 0;
+        if (compareKeyAt(this.bytes, entry, key) !== 0) break;
+        const posting = this.postingAt(entry);
+        if (posting.index < from || posting.index > to || !visitor(posting)) return;
+      }
+    }
   }
 
   summarize(key: string, span: Span): KeySummary | undefined {
@@ -104,14 +113,39 @@ export class MemoryTable implements IndexPart, KeyCursor {
   }
 
   private put(entry: KeyEntry): void {
-    const { key } = entry;
-    const offsets = this.offsets.get(key);
-    if (offsets === undefined) {
-      this.offsets.set(key, [this.postings.byteLength]);
-      this.keys.add(key);
-      this.heapBytes += KEY_OVERHEAD_BYTES + key.length;
-    } else offsets.push(this.postings.byteLength);
-    this.heapBytes += POSTING_OVERHEAD_BYTES;
-    writePosting(this.postings, entry);
+    const { entries } = this;
+    this.offsets.push(entries.byteLength);
+    entries.uint16(entry.key.length);
+    entries.latin1(entry.key);
+    writePosting(entries, entry);
+  }
+
+  private postingAt(entry: number): Posting {
+    return readPosting(new ByteSource(this.bytes, keyEnd(this.bytes, entry)));
+  }
+
+  /** The position of the first entry at or after a key and log index. */
+  private lowerBound(group: Uint32Array, key: string, index: number): number {
+    const orderOf = (entry: number): number =>
+      compareKeyAt(this.bytes, entry, key) || this.postingAt(entry).index - index;
+    return firstWhere(group, (entry) => orderOf(entry) >= 0);
+  }
+
+  private get sorted(): readonly Uint32Array[] {
+    return this.sortedCount === this.offsets.length ? this.groups : this.sort(GROUP_RATIO);
+  }
+
+  /** Sorts the new entries, together with the groups that are less than `ratio` times as long. */
+  private sort(ratio: number): readonly Uint32Array[] {
+    const { groups, offsets, entries } = this;
+    let count = offsets.length - this.sortedCount;
+    while ((groups.at(-1)?.length ?? Number.POSITIVE_INFINITY) < ratio * (count + 1))
+      count += groups.pop()?.length ?? 0;
+    const group = new Uint32Array(offsets.slice(offsets.length - count));
+    this.bytes = Buffer.from(entries.bytes.buffer, 0, entries.byteLength);
+    sortEntries(this.bytes, group);
+    groups.push(group);
+    this.sortedCount = offsets.length;
+    return groups;
   }
 }

@@ -56,12 +56,15 @@ export class PostingWindow {
     const { ranges, namespaces, backwards, turns } = this.query;
     let names = 0;
     for (const { from, end, isExact } of ranges) {
-      let key = isExact ? from : await cursor.seek(from);
-      while (key !== undefined && key < end) {
+      for (let next = isExact ? from : cursor.seek(from); ; ) {
+        // Most calls finish at once, and awaiting them would cost more than they do.
+        const key = next instanceof Promise ? await next : next;
+        if (key === undefined || key >= end) break;
         if (++names > this.limits.names && !isExact) return false;
-        if (namespaces.matches(textOf(key))) await cursor.visit(key, this.span, backwards, this.add);
+        const visiting = namespaces.matches(textOf(key)) && cursor.visit(key, this.span, backwards, this.add);
+        if (visiting instanceof Promise) await visiting;
         if (names % NAMES_AT_ONCE === 0 && turns.isDue) await turns.next();
-        key = isExact ? undefined : await cursor.seek(keyAfter(key));
+        next = isExact ? undefined : cursor.seek(keyAfter(key));
       }
     }
     return true;

@@ -61,7 +61,9 @@ export class KeyEntry implements Posting {
 export class RecordKeys {
   private readonly record: LogRecord;
   private readonly batches: OpenBatch[] = [];
-  private readonly namespaces = new Map<string, KeyEntry>();
+  private readonly keys: KeyEntry[] = [];
+  /** Only needed if the record has several batches, because a batch lists each namespace once. */
+  private namespaces: Map<string, KeyEntry> | undefined;
   /** By position in the record: the event's namespace, and the counter of the next event in that namespace. */
   private readonly entries: KeyEntry[];
   private readonly following: number[];
@@ -74,8 +76,10 @@ export class RecordKeys {
   }
 
   *deriving(copies: CopyTarget): Work<KeyEntry[]> {
-    const { record } = this;
-    for (const stored of batchesOf(record)) {
+    const { record, keys } = this;
+    const batches = batchesOf(record);
+    if (batches.length > 1) this.namespaces = new Map();
+    for (const stored of batches) {
       const batch = { header: stored.header, body: yield* openingStoredBatch(stored) };
       const known: KeyEntry[] = [];
       this.batches.push(batch);
@@ -84,7 +88,6 @@ export class RecordKeys {
         yield;
       }
     }
-    const keys = [...this.namespaces.values()];
     const mayCopy = this.eventBytes <= record.bytes.byteLength + GROWTH_BYTES * record.eventCount;
     const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
     let copied = 0;
@@ -117,10 +120,11 @@ export class RecordKeys {
   }
 
   private entryOf(namespace: string): KeyEntry {
-    const known = this.namespaces.get(namespace);
+    const known = this.namespaces?.get(namespace);
     if (known !== undefined) return known;
     const entry = new KeyEntry(keyOf(namespace), this.record.index);
-    this.namespaces.set(namespace, entry);
+    this.namespaces?.set(namespace, entry);
+    this.keys.push(entry);
     return entry;
   }
 

@@ -126,7 +126,8 @@ export class Search {
     const events: Event[] = [];
     let read = 0;
     for (const copy of copies) {
-      for (const event of await tree.events(copy)) events.push(event);
+      const found = tree.events(copy);
+      for (const event of found instanceof Promise ? await found : found) events.push(event);
       if (++read % COPIES_AT_ONCE === 0 && turns.isDue) await turns.next();
     }
     events.sort((left, right) => left.id.counter - right.id.counter);

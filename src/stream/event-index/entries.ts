@@ -1,0 +1,87 @@
+import { assert } from '../../base/index.js';
+
+/*
+ * An entry is a key's length (2 bytes), the key, and a value. Blocks and memory tables both hold entries in one buffer
+ * and refer to them by offset. Sorting strings instead would miss the CPU cache on nearly every comparison.
+ */
+
+export function keyEnd(bytes: Uint8Array, entry: number): number {
+  return entry + 2 + ((bytes[entry] ?? 0) | ((bytes[entry + 1] ?? 0) << 8));
+}
+
+export function keyAt(bytes: Buffer, entry: number): string {
+  return bytes.toString('latin1', entry + 2, keyEnd(bytes, entry));
+}
+
+/** Negative if the entry's key is less than `key`, and 0 if they are equal. */
+export function compareKeyAt(bytes: Uint8Array, entry: number, key: string): number {
+  const start = entry + 2;
+  const length = keyEnd(bytes, entry) - start;
+  const shared = Math.min(length, key.length);
+  for (let at = 0; at < shared; at++) {
+    const difference = (bytes[start + at] ?? 0) - key.charCodeAt(at);
+    if (difference !== 0) return difference;
+  }
+  return length - key.length;
+}
+
+/** A digit and a position together fit into the 53 bits of a float, which typed arrays sort natively. */
+const DIGIT_BYTES = 4;
+const POSITIONS = 2 ** 20;
+const INSERTION_SORT_MAX = 12;
+
+/** Sorts entries by key with a stable radix sort. All keys must agree in their first `depth` bytes. */
+export function sortEntries(bytes: Uint8Array, entries: Uint32Array, start = 0, end = entries.length, depth = 0): void {
+  if (end - start <= INSERTION_SORT_MAX) {
+    insertionSort(bytes, entries, start, end, depth);
+    return;
+  }
+  assert(end - start <= POSITIONS, 'the limits on tables and records keep the number of entries below this');
+  const unsorted = entries.slice(start, end);
+  let shared = Number.POSITIVE_INFINITY;
+  for (let at = 1; at < unsorted.length && shared > depth; at++)
+    shared = firstDifference(bytes, unsorted[0] ?? 0, unsorted[at] ?? 0, depth, shared);
+  if (shared === Number.POSITIVE_INFINITY) return;
+  const ranks = new Float64Array(unsorted.length);
+  for (let at = 0; at < ranks.length; at++) ranks[at] = digitOf(bytes, unsorted[at] ?? 0, shared) * POSITIONS + at;
+  ranks.sort();
+  for (let at = 0; at < ranks.length; ) {
+    const first = at;
+    const base = Math.floor((ranks[at] ?? 0) / POSITIONS) * POSITIONS;
+    for (; at < ranks.length && (ranks[at] ?? 0) < base + POSITIONS; at++)
+      entries[start + at] = unsorted[(ranks[at] ?? 0) - base] ?? 0;
+    sortEntries(bytes, entries, start + first, start + at, shared + DIGIT_BYTES);
+  }
+}
+
+function insertionSort(bytes: Uint8Array, entries: Uint32Array, start: number, end: number, depth: number): void {
+  for (let next = start + 1; next < end; next++) {
+    const entry = entries[next] ?? 0;
+    let at = next;
+    for (; at > start; at--) {
+      const other = entries[at - 1] ?? 0;
+      const shared = firstDifference(bytes, other, entry, depth, Number.POSITIVE_INFINITY);
+      if (shared === Number.POSITIVE_INFINITY || digitOf(bytes, other, shared) < digitOf(bytes, entry, shared)) break;
+      entries[at] = other;
+    }
+    entries[at] = entry;
+  }
+}
+
+/** The first position from `depth` on at which two keys differ, but at most `limit`. */
+function firstDifference(bytes: Uint8Array, left: number, right: number, depth: number, limit: number): number {
+  const leftLength = keyEnd(bytes, left) - left - 2;
+  const rightLength = keyEnd(bytes, right) - right - 2;
+  const end = Math.min(leftLength, rightLength, limit);
+  for (let at = depth; at < end; at++) if (bytes[left + 2 + at] !== bytes[right + 2 + at]) return at;
+  return leftLength === rightLength ? limit : end;
+}
+
+/** The next bytes of a key as a number in base 257, in which 0 stands for the end of the key. */
+function digitOf(bytes: Uint8Array, entry: number, depth: number): number {
+  const end = keyEnd(bytes, entry);
+  let digit = 0;
+  for (let at = entry + 2 + depth; at < entry + 2 + depth + DIGIT_BYTES; at++)
+    digit = digit * 257 + (at < end ? (bytes[at] ?? 0) + 1 : 0);
+  return digit;
+}
