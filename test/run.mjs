@@ -14,6 +14,7 @@ import { join, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
+import { bundleCommand } from './bundle-command.mjs';
 import { compile, compiledPath, sourcePath } from './compile.mjs';
 import { ALONE, FIRST, LONG, SLOW } from './sets.mjs';
 
@@ -59,7 +60,8 @@ async function main([first, ...rest]) {
   if (isList) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
   if (args[0] === 'soak') process.env['SOAK'] = '1';
-  await compile();
+  const [bundle = ''] = await Promise.all([process.env['SOAK'] ? undefined : bundleCommand(ROOT), compile()]);
+  process.env['COMMAND_BUNDLE'] = bundle;
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-tests-'));
   try {
     await runAll(files, isSelection(args), folder);

@@ -61,6 +61,7 @@ export const LONG = [
   'test/cluster/compat/rolling-upgrade.test.ts',
   'test/group-zero/random.test.ts',
   'test/group-zero/stream-histories.test.ts',
+  'test/migrate/fixtures.test.ts',
   'test/offline/force-new-cluster.test.ts',
   'test/package/anywhere.test.ts',
   'test/package/client.test.ts',

@@ -46,7 +46,7 @@ const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<R
   ],
   ['group reset billing --to 4.', /^error: option '--to <where>': id: "4\."/],
   ['group reset billing --to 7654', /^error: option '--to <where>': "7654" /],
-  ['group reset billing --to 2026-02-30', /^error: option '--to <where>': "2026-02-30" is not a valid position/],
+  ['group reset billing --to 2026-02-30', /^error: option '--to <where>': "2026-02-30" is neither a duration/],
   ['group create billing --start 111111111111111111111111', /^error: option '--start <where>': id: /],
   ['group create billing --max-in-flight 0', /^error: option '--max-in-flight <n>': "0"/],
   ['group set billing', /^error: specify a setting to change: --namespace, /],

@@ -149,6 +149,7 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   mkdirSync(join(house, 'scripts'));
   for (const script of [
     'test/run.mjs',
+    'test/bundle-command.mjs',
     'test/compile.mjs',
     'test/untracked-promises.cjs',
     'test/sets.mjs',

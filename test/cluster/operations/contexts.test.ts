@@ -92,7 +92,7 @@ contexts:
     write(`contexts:\n  a: { key: ${secret} }`);
     assert.match(
       await run('consume'),
-      /^2 error: option '--context <name>': \/.*config\.yaml: contexts\.a has "key", /,
+      /^2 error: option '--context <name>': \/.*config\.yaml: contexts\.a has the unknown setting "key"; /,
     );
   });
 });

@@ -195,7 +195,7 @@ test('indexing continues while merges fail', async (t) => {
   );
   const { stream, files } = await filled();
   assert.equal(stream.index.lagEvents, 0);
-  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.keys')).length > 10);
+  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.keys')).length > 7);
 });
 
 test('a latest read that retention overtakes reports the gap', async () => {

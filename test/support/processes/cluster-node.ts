@@ -9,7 +9,7 @@ import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../fakes/read-request.js';
 import type { Dialling } from '../faults/network.js';
 import { IS_SOAK } from '../scale.js';
-import { COMMAND, type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment } from './command-process.js';
+import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
@@ -71,7 +71,7 @@ export class ClusterNode {
   peers: readonly string[];
   keys: readonly TestKey[];
   /** Arguments of node before the options of the server. */
-  program: readonly string[] = [COMMAND];
+  program: readonly string[] = [QUICK_COMMAND];
   environment: Readonly<Record<string, string>> = {};
   /** How the last process ended; undefined while one runs. */
   exit: Exit | undefined = { code: null, signal: null };

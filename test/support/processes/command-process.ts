@@ -16,6 +16,11 @@ export const COMMAND = join(
   v.parse(packageJson, JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).bin.flotilla,
 );
 
+/** The same program, bundled so that it starts faster. See test/bundle-command.mjs. */
+export const QUICK_COMMAND = process.env['COMMAND_BUNDLE']
+  ? join(ROOT, 'test/support/processes/bundled-command.cjs')
+  : COMMAND;
+
 /** How a process ended. */
 export interface Exit {
   readonly code: number | null;
@@ -135,7 +140,7 @@ export class CommandProcess {
 }
 
 export function startFlotilla(args: readonly string[], options: CommandOptions = {}): CommandProcess {
-  return new CommandProcess(process.execPath, [COMMAND, ...args], {
+  return new CommandProcess(process.execPath, [options.uid === undefined ? QUICK_COMMAND : COMMAND, ...args], {
     ...options,
     env: { ...NO_EXTRA_CERTIFICATES, ...options.env },
   });
