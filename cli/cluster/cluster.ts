@@ -138,7 +138,7 @@ function balanceCommand(): Command {
     ]);
     await printResult(
       rows.length === 0
-        ? 'nothing to move: the cluster is balanced'
+        ? 'nothing to move: the cluster is balanced\n'
         : `${alignedLines([['STREAM', 'FROM', 'TO', 'LEADER'], ...rows]).join('\n')}\n`,
     );
   });

@@ -6,5 +6,6 @@ import { scaled } from '../support/scale.js';
 const OUTAGES = Number(process.env['OUTAGES'] ?? scaled(20, 100));
 
 test('outages of every kind, one after another, leave nothing behind in a client', async (context) => {
-  context.diagnostic(`the heap has grown by ${await surviveOutages(OUTAGES)} bytes over ${OUTAGES / 2} of them`);
+  const grown = await surviveOutages(context, OUTAGES);
+  context.diagnostic(`the heap has grown by ${grown} bytes over ${OUTAGES / 2} of them`);
 });

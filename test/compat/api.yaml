@@ -1539,6 +1539,7 @@ types:
   $DiskFile:
     close: { (): { returns: { Promise<0>: void } } }
     read: { (): { arg0: number, arg1?: number, returns: { Promise<0>: Uint8Array } } }
+    readInline?: { (): { arg0: number, arg1: number, returns: [ Uint8Array, undefined ] } }
     sync: { (): { returns: { Promise<0>: void } } }
     write: { (): { arg0: Uint8Array, arg1: number, returns: void } }
   $DumpEnd:
@@ -1643,7 +1644,6 @@ types:
     id: [ "null", string ]
     namespace: string
   $FileOptions:
-    hasSmallReads?: boolean
     isJournal?: boolean
   $FilterOptions:
     exclude?: [ string, { Array<0>: string } ]

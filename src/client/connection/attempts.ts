@@ -12,6 +12,7 @@ export interface ClientContext {
   readonly hosts: Hosts;
   /** The cluster that was met first: another one is refused. */
   readonly cluster: ClusterPin;
+  /** @internal Its type would pull grpc-js into the published declarations. */
   readonly pool: ConnectionPool;
   readonly stream: string;
   readonly incarnation: IncarnationPin;

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { getHeapCodeStatistics } from 'node:v8';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { collect } from '../collect.js';
@@ -74,11 +75,12 @@ class Host {
  * beside those that it had before, no memory that grows, and nothing at all once it is closed. Returns by how much the
  * heap grew in the second half.
  */
-export async function surviveOutages(count: number): Promise<number> {
+export async function surviveOutages(context: TestContext, count: number): Promise<number> {
   const log = new FakeLog();
   const hosts = [await Host.start(1, log), await Host.start(2, log)];
   const before = held();
   const client = new FlotillaClient({ hosts: hosts.map(({ address }) => address) });
+  context.after(() => Promise.all([client.close(), ...hosts.map((host) => host.stop())]));
   const tail = client.tail();
   const useAll = async (): Promise<void> => {
     const { id } = await client.produce({ namespace: '/outage' });
@@ -87,6 +89,10 @@ export async function surviveOutages(count: number): Promise<number> {
   };
   await useAll();
   const standing = held();
+  // The pool may also keep connections to the second node, for gets and for tails. With its proxy and its server, each
+  // is four sockets in this process, of which the proxy's two keep it alive.
+  standing['sockets'] = (standing['sockets'] ?? 0) + 2 * 4;
+  standing['TCPSocketWrap'] = (standing['TCPSocketWrap'] ?? 0) + 2 * 2;
   let outage = 0;
   const heapAfter = async (last: number): Promise<number> => {
     for (; outage < last; outage++) {
@@ -110,7 +116,6 @@ export async function surviveOutages(count: number): Promise<number> {
   await tail.return();
   await client.close();
   await untilReleased(before);
-  for (const host of hosts) await host.stop();
   assert.ok(grown <= GROWTH_BYTES_MAX, `the heap has grown by ${grown} bytes over ${count / 2} outages`);
   return grown;
 }
