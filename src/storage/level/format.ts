@@ -50,7 +50,10 @@ export class FormatReader {
 
 /** LevelDB turns the CRC-32C of what may itself hold one: 15 bits to the right, plus a constant. */
 export function maskedChecksum(bytes: Uint8Array): number {
-  const crc = crc32c(bytes);
+  return masked(crc32c(bytes));
+}
+
+export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 

@@ -105,7 +105,7 @@ async function holesIn(table: LiveTable): Promise<Hole[]> {
   }
 }
 
-class TableDamage extends Error {}
+export class TableDamage extends Error {}
 
 /** A file that is to have so many bytes. */
 export class TableFile {

@@ -8,7 +8,7 @@ import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
 import { HardStateFile, olderCopyOf } from './hard-state-file.js';
-import type { JournaledRecords } from './journal-file.js';
+import { JOURNAL_WITNESS, type JournaledRecords } from './journal-file.js';
 import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
 import { recoverSwap } from './segment-swap.js';
@@ -40,7 +40,7 @@ export const segmentsPath = (directory: string): string => join(directory, 'segm
 
 /** A group that was being made when the node ended: never used, and deleted at start. */
 export function isUnfinished(name: string): boolean {
-  return name.endsWith(UNFINISHED_SUFFIX);
+  return name.endsWith(UNFINISHED_SUFFIX) && name !== JOURNAL_WITNESS;
 }
 
 /** Builds a group under another name and renames it: it is there whole, or not at all. `boot`: this start's number. */

@@ -18,7 +18,9 @@ export {
   journalMarkerPath,
   journalPath,
   readJournal,
+  writeJournal,
 } from './journal-file.js';
+export { type JournalRemains, readJournalRemains } from './journal-remains.js';
 export type { Marker } from './log-recovery.js';
 export { lostReplicas, ReplicaNotes } from './replica-notes.js';
 export { Scrubber } from './scrubber.js';

@@ -8,12 +8,13 @@ import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
 
 /*
- * A node's journal is two files beside its groups, which are there only while it is in use:
+ * A node's journal consists of three files beside its groups, which exist only while it is in use:
  *
- *     journal          one frame for each write
- *     journal.marker   how many bytes that is known to have
+ *     journal            one frame for each write
+ *     journal.marker     the known length of the journal
+ *     uses-journal.new   empty; reveals the loss of both other files
  *
- * Each tells of the loss of the other: the marker is there before the first frame, and says 0 before the frames go.
+ * The marker is created first and removed last, and is reset to 0 before the frames are removed.
  *
  * A frame, little-endian:
  *
@@ -28,17 +29,19 @@ import { MarkerFile } from './marker-file.js';
  * A file that was rewound has older frames behind the newest. Only frames with the salt of the first one count, as in
  * SQLite's write-ahead log. The salt is random, so that no producer can make an event that passes for a frame.
  */
-const FRAME_HEADER_BYTES = 12;
-const ENTRY_HEADER_BYTES = 12;
+export const FRAME_HEADER_BYTES = 12;
+export const ENTRY_HEADER_BYTES = 12;
 
 const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
-export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME];
+/** Release ad8c9e0 deletes files with this suffix at startup, so the file does not outlast a journal that it replays. */
+export const JOURNAL_WITNESS = 'uses-journal.new';
+export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME, JOURNAL_WITNESS];
 
 export const journalPath = (groupsPath: string): string => join(groupsPath, RECORDS_NAME);
 export const journalMarkerPath = (groupsPath: string): string => join(groupsPath, MARKER_NAME);
 
-interface JournalMarker {
+export interface JournalMarker {
   readonly bytes: number;
 }
 
@@ -81,7 +84,9 @@ export class JournalFile {
   static async create(options: JournalFileOptions): Promise<JournalFile> {
     const { disk, groupsPath } = options;
     await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(groupsPath), { bytes: 0 });
-    await disk.writeFile(journalPath(groupsPath), new Uint8Array(0));
+    await disk.syncDirectory(groupsPath);
+    const names = [RECORDS_NAME, JOURNAL_WITNESS];
+    await Promise.all(names.map((name) => disk.writeFile(join(groupsPath, name), new Uint8Array(0))));
     await disk.syncDirectory(groupsPath);
     return await JournalFile.open(options);
   }
@@ -102,7 +107,7 @@ export class JournalFile {
 
   /** Resolves when they are durable. */
   async append(entries: readonly JournalEntry[]): Promise<void> {
-    const length = entries.reduce((sum, { bytes }) => sum + ENTRY_HEADER_BYTES + bytes.byteLength, FRAME_HEADER_BYTES);
+    const length = frameBytesOf(entries);
     if (length > this.buffer.byteLength) this.buffer = Buffer.allocUnsafeSlow(length);
     const frame = this.buffer.subarray(0, length);
     fillFrame(frame, this.salt, entries);
@@ -143,8 +148,20 @@ export class JournalFile {
 /** The records go durably: a group may lose some of them afterwards, and they must not come back then. */
 export async function removeJournalFiles(disk: Disk, groupsPath: string): Promise<void> {
   await disk.remove(journalPath(groupsPath));
+  await disk.remove(join(groupsPath, JOURNAL_WITNESS));
   await disk.syncDirectory(groupsPath);
   await disk.remove(journalMarkerPath(groupsPath));
+}
+
+/** Durably writes a complete journal with these records into a folder. Does nothing if there are no records. */
+export async function writeJournal(disk: Disk, folder: string, journaled: JournaledRecords): Promise<void> {
+  const entries = [...journaled].flatMap(([group, records]) => records.map(({ bytes }) => ({ group, bytes })));
+  if (entries.length === 0) return;
+  const frame = Buffer.alloc(frameBytesOf(entries));
+  fillFrame(frame, newSalt(), entries);
+  await disk.writeFile(journalPath(folder), frame);
+  await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(folder), { bytes: frame.byteLength });
+  await disk.syncDirectory(folder);
 }
 
 /**
@@ -157,6 +174,8 @@ export async function readJournal(disk: Disk, groupsPath: string): Promise<Journ
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
   if (marker === undefined && content.byteLength > 0)
     throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or corrupt: the journal may have lost its end`);
+  if (marker === undefined && (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined)
+    throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
   const found = new Map<GroupId, LogRecord[]>();
   let offset = 0;
   for (let frame = frameAt(content, 0); frame !== undefined; frame = frameAt(content, offset)) {
@@ -193,6 +212,10 @@ function newSalt(): number {
   return randomInt(2 ** 32);
 }
 
+function frameBytesOf(entries: readonly JournalEntry[]): number {
+  return entries.reduce((sum, { bytes }) => sum + ENTRY_HEADER_BYTES + bytes.byteLength, FRAME_HEADER_BYTES);
+}
+
 function fillFrame(frame: Buffer, salt: number, entries: readonly JournalEntry[]): void {
   const view = viewOf(frame);
   let at = FRAME_HEADER_BYTES;
@@ -207,21 +230,21 @@ function fillFrame(frame: Buffer, salt: number, entries: readonly JournalEntry[]
   view.setUint32(8, salt, true);
 }
 
-/** The entries of the frame; undefined where there is no whole one that counts. */
-function frameAt(content: Uint8Array, offset: number): Uint8Array | undefined {
+/** The entries of a frame, or undefined unless it is intact and has the same salt as the frame at `reference`. */
+export function frameAt(content: Uint8Array, offset: number, reference = 0): Uint8Array | undefined {
   const start = offset + FRAME_HEADER_BYTES;
   if (start > content.byteLength) return undefined;
   const view = viewOf(content);
   const length = view.getUint32(offset, true);
   const entries = content.subarray(start, start + length);
   const salt = view.getUint32(offset + 8, true);
-  if (length === 0 || entries.byteLength < length || salt !== view.getUint32(8, true)) return undefined;
+  if (length === 0 || entries.byteLength < length || salt !== view.getUint32(reference + 8, true)) return undefined;
   return crc32(entries, salt) === view.getUint32(offset + 4, true) ? entries : undefined;
 }
 
-function* entriesOf(frame: Uint8Array): Iterable<JournalEntry> {
+export function* entriesOf(frame: Uint8Array): Iterable<JournalEntry> {
   const view = viewOf(frame);
-  for (let at = 0; at < frame.byteLength; ) {
+  for (let at = 0; at + ENTRY_HEADER_BYTES <= frame.byteLength; ) {
     const start = at + ENTRY_HEADER_BYTES;
     const end = start + view.getUint32(at + 8, true);
     yield { group: groupId(readUint64(view, at)), bytes: frame.subarray(start, end) };

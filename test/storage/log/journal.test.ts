@@ -187,11 +187,11 @@ test('a start refuses a journal that has lost something, however that came about
       file.damage(content);
     };
   };
-  const remove = (name: string) => {
+  const remove = (...names: string[]) => {
     return ({ disk }: SimulatedNode): void => {
       const found = disk.find('/groups');
       assert.ok(found instanceof SimulatedDirectory);
-      found.remove(name);
+      for (const name of names) found.remove(name);
     };
   };
   const damages = {
@@ -200,6 +200,7 @@ test('a start refuses a journal that has lost something, however that came about
     'both slots of its marker': flip('/groups/journal.marker', 2, 4098),
     'its records': remove('journal'),
     'its marker': remove('journal.marker'),
+    'both files': remove('journal', 'journal.marker'),
   };
   for (const [what, damage] of Object.entries(damages)) {
     const { node, appendToAll } = await started(3);

@@ -189,7 +189,7 @@ export class ClusterNode {
   storedGroups(): string[] {
     const folder = join(this.options.dataDir, `node-${this.actor}`, 'groups');
     return readdirSync(folder)
-      .filter((name) => !/\.(tombstone|held)$/.test(name) && !name.startsWith('journal'))
+      .filter((name) => !/\.(tombstone|held)$/.test(name) && !name.includes('journal'))
       .sort((a, b) => Number(a) - Number(b));
   }
 
