@@ -21,6 +21,7 @@ export {
   sentEventFromJson,
   sentEventFromValue,
 } from './json/event-json.js';
+export { decodeHeader, decodePercent } from './json/header-text.js';
 export { repeatedKey } from './json/json-keys.js';
 export * from './peer/node-key.js';
 export * from './peer/peer-messages.js';

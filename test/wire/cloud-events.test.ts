@@ -6,6 +6,7 @@ import {
   cloudEventSource,
   cloudEventToJson,
   eventToJson,
+  isCloudEvent,
   newEventFromCloudEvent,
   newEventFromHeaders,
 } from '../../src/wire/index.js';
@@ -37,9 +38,36 @@ describe('CloudEvents', () => {
       ...{ datacontenttype: 'application/vnd.shop+json', traceparent: '00-1-2-01', parentid: '3.1' },
     };
     assert.deepEqual(JSON.parse(give(take({ ...attributes, data: { total: 42 } }))), {
-      ...{ ...REQUIRED, ...attributes, parentid: '0000000000000000000300001' },
+      ...{ ...REQUIRED, ...attributes },
       ...{ flotillaid: '0000000000000000000700001', data: { total: 42 } },
     });
+  });
+
+  test('any CloudEvent is returned unchanged, apart from flotillaid', () => {
+    const optional = { requiredKeys: [] };
+    const attributes = fc.record(
+      {
+        subject: fc.constantFrom('/a', REQUIRED.source),
+        time: fc.constant('2026-01-31T12:00:00Z'),
+        priority: fc.oneof(fc.integer(), fc.boolean(), fc.constantFrom('5', 'true', '')),
+      },
+      optional,
+    );
+    const otherType = fc.constantFrom('text/plain', 'application/xml', 'application/octet-stream');
+    const jsonType = fc.constantFrom('application/json', 'application/ld+json; charset=utf-8');
+    const base64 = fc.oneof(fc.uint8Array(), fc.json()).map((bytes) => Buffer.from(bytes).toString('base64'));
+    const content = fc.oneof(
+      fc.record({ datacontenttype: jsonType, data: fc.jsonValue() }, optional),
+      fc.record({ datacontenttype: otherType, data: fc.string() }, optional),
+      fc.record({ datacontenttype: fc.oneof(jsonType, otherType), ['data_base64']: base64 }, optional),
+    );
+    fc.assert(
+      fc.property(attributes, content, (some, more) => {
+        const sent = JSON.parse(JSON.stringify({ ...REQUIRED, ...some, ...more }));
+        assert.deepEqual(JSON.parse(give(take(sent))), { ...sent, flotillaid: '0000000000000000000700001' });
+      }),
+      { numRuns: 1000 },
+    );
   });
 
   test('numbers keep the digits that they were written with', () => {
@@ -72,8 +100,16 @@ describe('CloudEvents', () => {
     assert.equal(event.namespace, '/café');
     assert.equal(event.contentType, 'text/csv');
     assert.deepEqual(Object.fromEntries(event.metadata ?? []), { 'ce-id': 'a1', 'ce-source': '/s', tenant: '100%' });
-    assert.throws(() => newEventFromHeaders({ ...headers, 'ce-tenant': '100%' }, event.data), /^.*ce-tenant: .*%25/);
-    assert.throws(() => newEventFromHeaders({ ...headers, 'ce-tenant': 'é' }, event.data), /^.*ce-tenant: /);
+    const withHeader = (name: string, value: string) => newEventFromHeaders({ ...headers, [name]: value }, event.data);
+    // The JavaScript SDK sends these without encoding them.
+    assert.equal(withHeader('ce-tenant', 'é 100%').metadata?.get('tenant'), 'é 100%');
+    assert.equal(withHeader('content-type', 'text/csv; name=a%20b').contentType, 'text/csv; name=a%20b');
+    assert.throws(() => withHeader('ce-tenant', '%C0%A0'), /ce-tenant: .*%25/);
+    assert.throws(() => withHeader('ce-data', 'x'), /ce-data: /);
+    assert.throws(() => withHeader('ce-datacontenttype', 'image/png'), /contradicts content-type/);
+    assert.ok(isCloudEvent(headers));
+    for (const type of ['Application/CloudEvents+json; charset=utf-8', 'application/cloudevents-batch+json'])
+      assert.equal(isCloudEvent({ ...headers, 'content-type': type }), false);
     assert.throws(() => newEventFromHeaders({ 'ce-specversion': '1.0' }, event.data), /^.*ce-id: /);
   });
 

@@ -1,7 +1,8 @@
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { excerpt, type NewEvent, parseEventId } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
+import { decodeHeader, decodePercent, unquote } from './header-text.js';
 import { valueText } from './json-keys.js';
 
 /**
@@ -21,63 +22,95 @@ const EXTENSIONS = ['flotillaid', 'parentid'];
 const RESERVED: ReadonlySet<string> = new Set([...OWN_ATTRIBUTES, ...EXTENSIONS, 'data']);
 const TIME = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
 
+/**
+ * The metadata key that records how a CloudEvent was written, if the stored event does not imply it. Its value is a
+ * space-separated list of {@link Trait}s. See docs/internals/formats.md.
+ */
+const FORM_KEY = 'ce-form';
+
+type Trait = 'subject' | 'implied-json' | 'data' | 'base64' | 'short-parent' | `json:${string}`;
+
 /** Reads a CloudEvent in the JSON format. Throws INVALID_ARGUMENT, which names `field` and the attribute. */
 export function newEventFromCloudEvent(text: string, field: string): NewEvent {
-  const { data, data_base64: base64, ...others } = Object.fromEntries(parseRecord(text, field));
+  const { data, data_base64: base64 = null, ...others } = Object.fromEntries(parseRecord(text, field));
   const attributes = new Map<string, string>();
+  const form: Trait[] = [];
   for (const [name, value] of Object.entries(others)) {
     if (value === null) continue;
-    if (typeof value === 'object') throw invalidArgument(`${field}.${excerpt(name)}: must be text, not an object`);
-    attributes.set(name, String(value));
+    attributes.set(name, attributeText(value, name, field));
+    if (typeof value !== 'string' && !RESERVED.has(name)) form.push(`json:${name}`);
   }
-  const contentType = attributes.get('datacontenttype') ?? 'application/json';
-  const event = (bytes: Uint8Array): NewEvent => eventOf(attributes, bytes, (name) => `${field}.${name}`);
-  const written = valueText(text, 'data');
-  if (base64 !== undefined && base64 !== null) {
-    if (written !== undefined) throw invalidArgument(`${field}: specify either data or data_base64, not both`);
+  const event = (bytes: Uint8Array, member?: Member): NewEvent => {
+    const usual = usualMember(attributes.get('datacontenttype'), bytes.length === 0);
+    if (member !== undefined && member !== usual) form.push(member);
+    return eventOf(attributes, bytes, form, (name) => `${field}.${name}`);
+  };
+  if (base64 !== null) {
+    if ((data ?? null) !== null) throw invalidArgument(`${field}: specify either data or data_base64, not both`);
     if (typeof base64 !== 'string') throw invalidArgument(`${field}.data_base64: must be a string`);
-    return event(bytesOfBase64(base64, `${field}.data_base64`));
+    return event(bytesOfBase64(base64, `${field}.data_base64`), 'base64');
   }
+  const written = valueText(text, 'data');
   if (written === undefined) return event(new Uint8Array());
+  if (!attributes.has('datacontenttype')) form.push('implied-json');
+  const contentType = attributes.get('datacontenttype') ?? 'application/json';
   attributes.set('datacontenttype', contentType);
-  // As it was written: numbers keep all their digits.
+  // The original text keeps all digits of its numbers.
   if (isJsonType(contentType)) return event(bytesOfText(written, `${field}.data`));
-  if (typeof data === 'string') return event(bytesOfText(data, `${field}.data`));
+  if (typeof data === 'string') return event(bytesOfText(data, `${field}.data`), 'data');
+  if (data === null) return event(new Uint8Array());
   throw invalidArgument(`${field}.data: must be a string, because datacontenttype is not JSON`);
+}
+
+function attributeText(value: unknown, name: string, field: string): string {
+  if (typeof value === 'object')
+    throw invalidArgument(`${field}.${excerpt(name)}: must be a string, a number or a boolean`);
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    throw invalidArgument(`${field}.${excerpt(name)}: the number is too large to keep exactly; send it as a string`);
+  return String(value);
+}
+
+/** Whether the JSON format carries the data in `data` or in `data_base64`. */
+type Member = 'data' | 'base64';
+
+function usualMember(contentType: string | undefined, isEmpty: boolean): Member | undefined {
+  if (isEmpty) return undefined;
+  if (contentType === undefined) return 'base64';
+  return isJsonType(contentType) || /^text\/|[/+](?:xml|yaml)\b|charset=/i.test(contentType) ? 'data' : 'base64';
 }
 
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/** Whether an HTTP message is a CloudEvent in binary mode: its headers are the attributes, its body is the data. */
+/**
+ * Whether an HTTP message is a CloudEvent in binary mode: its headers are the attributes, its body is the data. The
+ * content type decides first, because the other modes may repeat attributes in headers.
+ */
 export function isCloudEvent(headers: Headers): boolean {
-  return headers[`${HEADER_PREFIX}specversion`] !== undefined;
+  if (/^application\/cloudevents/i.test(String(headers['content-type']))) return false;
+  return OWN_ATTRIBUTES.some((name) => headers[HEADER_PREFIX + name] !== undefined);
 }
 
 /** Throws INVALID_ARGUMENT, which names the header. */
 export function newEventFromHeaders(headers: Headers, data: Uint8Array): NewEvent {
   const attributes = new Map<string, string>();
   for (const [name, value] of Object.entries(headers))
-    if (name.startsWith(HEADER_PREFIX)) attributes.set(name.slice(HEADER_PREFIX.length), headerText(name, value));
-  const contentType = headers['content-type'];
-  if (contentType !== undefined) attributes.set('datacontenttype', headerText('content-type', contentType));
-  return eventOf(attributes, data, (name) => HEADER_PREFIX + name);
-}
-
-function headerText(name: string, value: Headers[string]): string {
-  const text = String(value);
-  if (/[^ -~]/.test(text))
-    throw invalidArgument(`${name}: percent-encode non-ASCII characters as UTF-8, such as %C3%A9`);
-  try {
-    return decodeURIComponent(text);
-  } catch (cause) {
-    throw invalidArgument(`${name}: ${messageOf(cause)}; a percent sign is written as %25`, { cause });
+    if (name.startsWith(HEADER_PREFIX))
+      attributes.set(name.slice(HEADER_PREFIX.length), decodePercent(unquote(decodeHeader(String(value))), name));
+  if (attributes.has('data')) throw invalidArgument('ce-data: in binary mode, send the data as the body');
+  if (headers['content-type'] !== undefined) {
+    const contentType = decodeHeader(String(headers['content-type']));
+    if (!contentType.startsWith(attributes.get('datacontenttype') ?? ''))
+      throw invalidArgument('ce-datacontenttype: contradicts content-type; in binary mode, send only content-type');
+    attributes.set('datacontenttype', contentType);
   }
+  return eventOf(attributes, data, [], (name) => HEADER_PREFIX + name);
 }
 
-/** `place` says where an attribute stands. */
+/** `place` names an attribute in errors. */
 function eventOf(
   attributes: ReadonlyMap<string, string>,
   data: Uint8Array,
+  form: Trait[],
   place: (attribute: string) => string,
 ): NewEvent {
   const of = (name: string): string => {
@@ -100,6 +133,9 @@ function eventOf(
     else if (!RESERVED.has(name)) metadata.set(name, value);
   }
   const parentId = attributes.get('parentid');
+  if (parentId?.includes('.')) form.push('short-parent');
+  if (attributes.get('subject') === of('source')) form.push('subject');
+  if (form.length > 0) metadata.set(FORM_KEY, form.join(' '));
   return {
     namespace: attributes.get('subject') ?? of('source'),
     type: of('type'),
@@ -116,32 +152,57 @@ export function cloudEventSource(incarnation: string): string {
 }
 
 /**
- * A CloudEvent in the JSON format. One that came as a CloudEvent has the id, source and time that it came with; others
- * have the event's own, and this source.
+ * Writes a CloudEvent in the JSON format. An event that arrived as a CloudEvent is returned as it came, plus
+ * `flotillaid`. Any other event gets its own id and time, and this source.
  */
 export function cloudEventToJson(event: EventJson, source: string): string {
-  const { id, parentId, namespace, timestamp, type = 'event', contentType, metadata = {}, data, dataBase64 } = event;
-  const extensions = Object.entries(metadata).filter(([name]) => ATTRIBUTE.test(name) && !RESERVED.has(name));
-  const kept = [...KEPT].flatMap((name) => {
-    const value = metadata[HEADER_PREFIX + name];
-    return value === undefined ? [] : [[name, value] as const];
-  });
+  const { id, parentId, namespace, timestamp, type = 'event', contentType, metadata = {} } = event;
+  const wasCloudEvent = metadata['ce-id'] !== undefined && metadata['ce-source'] !== undefined;
+  const form = new Set(metadata[FORM_KEY]?.split(' '));
+  const has = (trait: Trait): boolean => form.has(trait);
+  const extensions = Object.entries(metadata)
+    .filter(([name]) => ATTRIBUTE.test(name) && !RESERVED.has(name))
+    .map(([name, text]) => [name, has(`json:${name}`) ? scalarOf(text) : text]);
   const attributes = {
     ...Object.fromEntries(extensions),
-    ...{ specversion: '1.0', id, source, type, subject: namespace, time: timestamp },
-    ...Object.fromEntries(kept),
+    specversion: '1.0',
+    id: metadata['ce-id'] ?? id,
+    source: metadata['ce-source'] ?? source,
+    type,
+    subject: namespace === metadata['ce-source'] && !has('subject') ? undefined : namespace,
+    time: metadata['ce-time'] ?? (wasCloudEvent ? undefined : timestamp),
+    dataschema: metadata['ce-dataschema'],
     flotillaid: id,
-    ...(parentId !== undefined && { parentid: parentId }),
-    ...(contentType !== undefined && { datacontenttype: contentType }),
-    ...(dataBase64 !== undefined && { data_base64: dataBase64 }),
+    parentid: parentId !== undefined && has('short-parent') ? shortId(parentId) : parentId,
+    datacontenttype: has('implied-json') && contentType === 'application/json' ? undefined : contentType,
   };
-  if (data === undefined) return JSON.stringify(attributes);
-  // Without a content type a CloudEvent's data is JSON.
-  if (!isJsonType(contentType ?? 'application/json')) return JSON.stringify({ ...attributes, data });
-  // As it was written: numbers keep all their digits.
-  if (isJson(data)) return `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
-  if (contentType === undefined) return JSON.stringify({ ...attributes, datacontenttype: 'text/plain', data });
-  return JSON.stringify({ ...attributes, data_base64: Buffer.from(data, 'utf8').toString('base64') });
+  const isEmpty = event.data === undefined && event.dataBase64 === undefined;
+  const usual = wasCloudEvent || isEmpty ? usualMember(contentType, isEmpty) : 'data';
+  const member = (['data', 'base64'] as const).find(has) ?? usual;
+  return member === undefined ? JSON.stringify(attributes) : withData(attributes, event, member);
+}
+
+/** Falls back to `data_base64` if `data` cannot represent the bytes. */
+function withData(attributes: object, { contentType, data = '', dataBase64 }: EventJson, member: Member): string {
+  if (member === 'data' && dataBase64 === undefined) {
+    // Without a content type, the data of a CloudEvent is JSON.
+    if (!isJsonType(contentType ?? 'application/json')) return JSON.stringify({ ...attributes, data });
+    // The original text keeps all digits of its numbers.
+    if (isJson(data)) return `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
+    if (contentType === undefined) return JSON.stringify({ ...attributes, datacontenttype: 'text/plain', data });
+  }
+  return JSON.stringify({ ...attributes, data_base64: dataBase64 ?? Buffer.from(data, 'utf8').toString('base64') });
+}
+
+/** Any producer can write metadata, so the text may be neither a number nor a boolean. */
+function scalarOf(text: string): string | number | boolean {
+  if (text === 'true' || text === 'false') return text === 'true';
+  return Number.isFinite(Number(text)) && String(Number(text)) === text ? Number(text) : text;
+}
+
+function shortId(id: string): string {
+  const { counter, actor } = parseEventId(id, 'parentid');
+  return `${counter}.${actor}`;
 }
 
 function isJson(text: string): boolean {

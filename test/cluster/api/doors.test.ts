@@ -174,7 +174,15 @@ async function sendAll(place: Place): Promise<Content[]> {
       if (way === 'websocket' && kind === 'largest') continue;
       const event = { namespace: `/${way}/${kind}/é`, ...content };
       await send(event, place);
-      const metadata = { ...event.metadata, 'ce-id': '1', 'ce-source': '/test' };
+      // Text is sent as data_base64 here, which is recorded so that it can be returned in the same form.
+      const isUnusual =
+        way !== 'cloud-binary' && (event.data.length === 0 || /json|^text/.test(event.contentType ?? ''));
+      const metadata = {
+        ...event.metadata,
+        'ce-id': '1',
+        'ce-source': '/test',
+        ...(isUnusual && { 'ce-form': 'base64' }),
+      };
       expected.push(way.startsWith('cloud') ? { type: 'event', ...event, metadata } : event);
     }
   return expected;
