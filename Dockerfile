@@ -44,6 +44,7 @@ VOLUME /data
 EXPOSE 3000 4000
 STOPSIGNAL SIGTERM
 # Alive, not ready: a node that waits for its peers must not be restarted for it.
+# It tries HTTPS and then HTTP, because it cannot see the node's flags. It sends no secret, so any certificate will do.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=15s \
-    CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.FLOTILLA_SERVER_HTTP_PORT || 4000}/livez`).then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
+    CMD ["node", "-e", "const { env, exit } = process; const port = env.FLOTILLA_SERVER_HTTP_PORT || Number(env.FLOTILLA_SERVER_PORT || 3000) + 1000; const probe = (scheme, failed) => require(scheme).get({ host: '127.0.0.1', port, path: '/livez', rejectUnauthorized: false }, ({ statusCode }) => exit(statusCode === 200 ? 0 : 1)).on('error', failed); probe('https', () => probe('http', () => exit(1)));"]
 ENTRYPOINT ["flotilla"]

@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
 import { invalidArgument, messageOf, present } from '../base/index.js';
+import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
 
 /**
  * The name that stands in the certificate of every node, whatever its address is. A cluster's authority vouches for its
@@ -63,7 +64,7 @@ export function channelSecurity({ authorities = [], identity, apiKey }: ChannelS
   const headers: Record<string, string> = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   try {
     const secure = credentials.createSsl(roots, bytesOf(identity?.key), bytesOf(identity?.certificate));
-    return withParts({ headers }, { credentials: secure, options });
+    return withParts({ headers }, { credentials: withoutAddressAsServerName(secure), options });
   } catch (cause) {
     throw invalidArgument(`the certificates can't be used: ${messageOf(cause)}`, { cause });
   }
