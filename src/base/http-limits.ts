@@ -15,7 +15,6 @@ export const HTTP_LIMITS = {
   /** … and all connections together. */
   httpWaitingRequests: 2048,
   httpHeaderBytes: 8 * KiB,
-  httpHeaders: 64,
   /** How long a request's head may take to arrive … */
   httpHeadersTimeoutMs: 5_000,
   /** … and a body that is held as a whole. */

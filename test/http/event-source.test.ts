@@ -33,3 +33,16 @@ test('an EventSource that began from now on an empty stream goes on at its begin
   await (await fetch(url, { headers: { ...headers, 'last-event-id': '0' } })).text();
   assert.deepEqual(asked.at(-1), [false, '']);
 });
+
+test('with onGap=continue, a reader that retention overtakes is notified and restarts at the first event', async () => {
+  const asked: unknown[] = [];
+  const readInto: EventUseCases['readInto'] = async (_, { fromNow, incarnation }, sink) => {
+    await sink.send({ kind: 'started', incarnation: 'i', endId: undefined, confirmed: true });
+    if (asked.push(`${fromNow} ${incarnation}`) === 1) throw new FlotillaError('POSITION_REMOVED', 'it is now empty');
+  };
+  const url = `http://${await apis.serve({ events: { readInto } })}/v1/streams/s/events?fromNow=true&onGap=continue`;
+  const response = await fetch(url, { headers: { accept: 'text/event-stream' } });
+  assert.equal(response.headers.get('x-accel-buffering'), 'no');
+  assert.equal(await response.text(), 'id: 0\n\nevent: gap\ndata: {"code":"POSITION_REMOVED","firstId":null}\n\n:\n\n');
+  assert.deepEqual(asked, ['true ', 'false i']);
+});

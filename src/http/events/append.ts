@@ -1,8 +1,7 @@
-import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { type ConditionTerms, formatEventId, type ProducerStamp, parseEventId } from '../../event/index.js';
+import { type ConditionTerms, excerpt, formatEventId, type ProducerStamp, parseEventId } from '../../event/index.js';
 import {
   type BatchContent,
   type EventUseCases,
@@ -10,7 +9,7 @@ import {
   type NewBatch,
   type Receipt,
 } from '../../service/index.js';
-import { isCloudEvent, newEventFromHeaders, type SentEvent } from '../../wire/index.js';
+import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { checkValue, type Schema } from '../openapi/schema.js';
 import { type Answer, json, type Request } from '../routes/route.js';
 import { appendEach } from './append-each.js';
@@ -98,29 +97,27 @@ export function receiptToJson({ firstId, lastId, deadLetters, ...receipt }: Rece
 }
 
 /** The header comes once for each condition, of which Node.js makes one with commas between them. */
-function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
+export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   const text = headers['append-condition'];
   if (text === undefined) return [];
+  if (text === '') throw invalidArgument('append-condition: is empty; omit it to append without a condition');
+  const list = `[${decodeHeader(String(text))}]`;
   let values: unknown;
   try {
-    values = JSON.parse(`[${decodeHeader(String(text))}]`);
+    values = JSON.parse(list);
   } catch (cause) {
     throw invalidArgument(`append-condition: expected JSON such as {"globs":["/users/ann"]}: ${messageOf(cause)}`, {
       cause,
     });
   }
+  const repeated = repeatedKey(list);
+  if (repeated !== undefined) throw invalidArgument(`append-condition: duplicate key ${excerpt(repeated)}`);
   return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition').map(
     ({ after, ...terms }, at) => ({
       ...terms,
       after: after === undefined ? undefined : parseEventId(after, `append-condition[${at}].after`),
     }),
   );
-}
-
-/** Node.js decodes headers as Latin-1. That suits `fetch`, but curl and most other clients send UTF-8. */
-function decodeHeader(latin1: string): string {
-  const bytes = Buffer.from(latin1, 'latin1');
-  return isUtf8(bytes) ? bytes.toString('utf8') : latin1;
 }
 
 const KEY_LENGTH_MAX = 255;

@@ -11,7 +11,9 @@ import {
 } from '../../wire/index.js';
 import type { QueryOf } from '../openapi/schema.js';
 import { type Answer, JsonList, type Request, type Send } from '../routes/route.js';
+import { preferred } from '../server/headers.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
+import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
 import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
 import { caughtUpPosition } from './latest-position.js';
 
@@ -40,6 +42,11 @@ export const READ_QUERY = {
   last: { ...COUNT, description: 'start with the last N matching events' },
   latest: { type: 'boolean', description: 'only the newest event of each namespace' },
   fromNow: { type: 'boolean', description: 'SSE only: skip existing events' },
+  onGap: {
+    type: 'string',
+    enum: ['fail', 'continue'],
+    description: 'SSE only: if retention has deleted unread events, fail (default) or send a gap message and continue',
+  },
   limit: { ...COUNT, description: `maximum number of events (default page size: ${LIMITS.httpPageEvents})` },
 } as const;
 
@@ -50,8 +57,10 @@ export const EVENTS_QUERY = {
 
 type ReadQuery = QueryOf<typeof EVENTS_QUERY>;
 
-export function acceptsEventStream({ accept = '' }: Request['headers']): boolean {
-  return accept.toLowerCase().includes(EVENT_STREAM_TYPE);
+const FORMATS = [EVENT_STREAM_TYPE, CLOUD_EVENTS_TYPE, NDJSON_TYPE, JSON_TYPE];
+
+export function acceptsEventStream({ accept }: Request['headers']): boolean {
+  return preferred(accept, FORMATS) === EVENT_STREAM_TYPE;
 }
 
 /** Whether a request looks like that of a browser's `EventSource`, which sends one of these headers or both. */
@@ -61,17 +70,18 @@ export function isEventSource(headers: Request['headers']): boolean {
 
 /** Events in the form that the caller accepts. */
 export function read(events: EventUseCases, request: Request, query: ReadQuery): Answer {
-  const accepted = (request.headers.accept ?? '').toLowerCase();
-  if (acceptsEventStream(request.headers)) return eventStream(events, request, query);
+  const format = preferred(request.headers.accept, FORMATS);
+  if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
+  if (query.onGap === 'continue') throw invalidArgument(`onGap: continue requires "accept: ${EVENT_STREAM_TYPE}"`);
   const { caller, signal } = request;
   const terms = { ...readOf(request.names, query), limit: query.limit ?? LIMITS.httpPageEvents };
-  if (accepted.includes(CLOUD_EVENTS_TYPE))
+  if (format === CLOUD_EVENTS_TYPE)
     return {
       status: 200,
       contentType: CLOUD_EVENTS_TYPE,
       body: (send) => sendCloudEvents(events, request, terms, send),
     };
-  if (!accepted.includes(NDJSON_TYPE))
+  if (format !== NDJSON_TYPE)
     return {
       status: 200,
       contentType: JSON_TYPE,
@@ -123,7 +133,7 @@ export function timeOf(text: string | undefined, field: string): number | undefi
 /** Sends one page, and the path of the next where there may be one. */
 async function sendPage(
   events: EventUseCases,
-  { caller, signal, query }: Request,
+  { caller, signal, query, publicPath }: Request,
   { total = false, ...terms }: ReadRequest & { readonly limit: number; readonly total: boolean | undefined },
   send: Send,
 ): Promise<void> {
@@ -154,7 +164,7 @@ async function sendPage(
   next.set('incarnation', incarnation);
   await list.end({
     incarnation,
-    next: count < terms.limit ? undefined : `/v1/streams/${terms.stream}/events?${next}`,
+    next: count < terms.limit ? undefined : `${publicPath}?${next}`,
     total: total ? count : undefined,
   });
 }
@@ -192,15 +202,21 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   const begin = { ...readOf(request.names, query), tail: true, nonDurable: true };
   const terms = isResumed ? resumed(begin, lastId) : begin;
   let isInState = terms.latest === true;
+  let isFromNow = terms.fromNow === true;
   let endId: EventId | undefined;
-  const sinkOf = (send: Send): ReadSink => ({
+  const reportGap = (send: Send, gap: Gap): ReturnType<Send> => {
+    isFromNow = false;
+    return send(`event: gap\ndata: ${JSON.stringify(gap)}\n\n`);
+  };
+  const sinkOf = (send: Send): TailSink => ({
+    onGap: query.onGap === 'continue' ? (gap) => reportGap(send, gap) : undefined,
     whenOpen: send.whenOpen,
     send: (part) => {
       switch (part.kind) {
         case 'started':
           ({ endId } = part);
           // An id without data is not an event. It sets the position at which a browser resumes.
-          return send(terms.fromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : BEAT);
+          return send(isFromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : BEAT);
         case 'events':
           return send(isInState ? part.events.map(messageOfState).join('') : messagesOf(part.events));
         case 'caught-up':
@@ -214,7 +230,8 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
       }
     },
   });
-  const body = (send: Send): Promise<void> => events.readInto(request.caller, terms, sinkOf(send), request.signal);
+  const body = (send: Send): Promise<void> =>
+    tailAcrossGaps(events, request.caller, terms, sinkOf(send), request.signal);
   return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: BEAT };
 }
 

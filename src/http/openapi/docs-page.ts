@@ -19,6 +19,11 @@ const PAGE = `<!doctype html>
 </html>
 `;
 
+/** RapiDoc resolves a relative server URL against the origin, which would lose the path prefix of a proxy. */
+const SELECT_SERVER = `for (const name of ['server-url', 'default-api-server'])
+  document.querySelector('rapi-doc').setAttribute(name, new URL('..', location.href).href.slice(0, -1));
+`;
+
 /** Scripts of this server only. The elements of the page bring their styles with them. */
 const POLICY = [
   "default-src 'none'",
@@ -42,7 +47,7 @@ export function docsRoutes(): Route[] {
   const script = async (): Promise<Answer> => ({
     status: 200,
     contentType: 'text/javascript; charset=utf-8',
-    body: await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8'),
+    body: SELECT_SERVER + (await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8')),
   });
   const protocol = async (): Promise<Answer> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
   return [

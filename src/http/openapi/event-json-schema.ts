@@ -43,8 +43,10 @@ export const CLOUD_EVENT: Schema = {
     time: TEXT,
     datacontenttype: TEXT,
     dataschema: TEXT,
+    data: { description: 'any JSON value, or a string if datacontenttype is not JSON' },
     data_base64: TEXT,
   },
+  additionalProperties: { description: 'an extension: a string, a number or a boolean' },
   required: ['specversion', 'id', 'source', 'type'],
   examples: [{ specversion: '1.0', id: 'a1', source: 'https://shop.example', type: 'placed', subject: '/orders/7' }],
 };

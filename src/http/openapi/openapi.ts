@@ -1,6 +1,7 @@
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
 import type { Operation, Route } from '../routes/route.js';
-import { NOTHING, PROBLEM } from './answer-schemas.js';
+import { NOTHING } from './answer-schemas.js';
+import { ERROR_RESPONSES, ERROR_SCHEMAS, errorResponsesOf } from './error-responses.js';
 import type { Schema } from './schema.js';
 
 const ABOUT =
@@ -16,18 +17,29 @@ export function openApiOf(routes: readonly Route[]): Record<string, unknown> {
   const paths: Record<string, Record<string, unknown>> = {};
   for (const { method, path, operation } of routes) {
     if (operation === undefined || operation.isSocket === true) continue;
-    paths[path] = { ...paths[path], [method.toLowerCase()]: operationToJson(path, operation) };
+    paths[path] = { ...paths[path], [method.toLowerCase()]: operationToJson(method, path, operation) };
   }
   return {
     openapi: '3.1.0',
-    info: { title: 'Flotilla', version: 'v1', description: ABOUT },
+    info: {
+      title: 'Flotilla',
+      version: 'v1',
+      description: ABOUT,
+      license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
+    },
+    // Relative to /v1/openapi.json, so it also holds under the path prefix of a reverse proxy.
+    servers: [{ url: '..', description: 'The node that serves this document' }],
     paths,
-    components: { securitySchemes: { apiKey: { type: 'http', scheme: 'bearer' } } },
+    components: {
+      schemas: ERROR_SCHEMAS,
+      responses: ERROR_RESPONSES,
+      securitySchemes: { apiKey: { type: 'http', scheme: 'bearer' } },
+    },
     security: [{ apiKey: [] }, {}],
   };
 }
 
-function operationToJson(path: string, operation: Operation): Record<string, unknown> {
+function operationToJson(method: string, path: string, operation: Operation): Record<string, unknown> {
   const { call, summary, query = {}, headers = {}, body, answer = NOTHING, otherAnswers } = operation;
   const [service = '', name = call] = call.split('/');
   const { id = name.charAt(0).toLowerCase() + name.slice(1) } = operation;
@@ -44,8 +56,8 @@ function operationToJson(path: string, operation: Operation): Record<string, unk
     parameters,
     ...(body && { requestBody: { required: true, content: bodiesOf(body) } }),
     responses: {
-      '2XX': { description: 'done', content: contentOf({ [JSON_TYPE]: answer, ...otherAnswers }) },
-      default: { description: 'Error response', content: contentOf({ 'application/problem+json': PROBLEM }) },
+      '2XX': { description: 'Success', content: contentOf({ [JSON_TYPE]: answer, ...otherAnswers }) },
+      ...errorResponsesOf({ method, path, ...operation }),
     },
   };
 }
@@ -61,8 +73,9 @@ function contentOf(schemas: Readonly<Record<string, Schema>>): Record<string, un
 function bodiesOf(schemas: Readonly<Record<string, Schema>>): Record<string, unknown> {
   const bodies = Object.entries(schemas).map(([type, schema]) => {
     const least = exampleOf(schema);
-    const value = type === NDJSON_TYPE ? JSON.stringify(least) : least;
-    return [type, { schema, examples: { least: { value } } }];
+    if (type !== NDJSON_TYPE) return [type, { schema, examples: { least: { value: least } } }];
+    const lines = { type: 'string', description: `one object per line, as described for ${JSON_TYPE}` };
+    return [type, { schema: lines, examples: { least: { value: JSON.stringify(least) } } }];
   });
   return Object.fromEntries(bodies);
 }

@@ -83,8 +83,8 @@ export function keyRoutes({ access }: Service): Route[] {
       'GET',
       '/v1/keys',
       { call: 'AccessService/ListApiKeys', summary: 'List API keys', answer: answers.KEYS, query: PAGE_QUERY },
-      async ({ caller, query: text }, query) => {
-        const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath('/v1/keys', text));
+      async ({ caller, publicPath, query: text }, query) => {
+        const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath(publicPath, text));
         return json(200, { keys: items.map(accountToJson), next });
       },
     ),
@@ -142,8 +142,8 @@ export function userRoutes({ access }: Service): Route[] {
       'GET',
       '/v1/users',
       { call: 'AccessService/ListUsers', summary: 'List users', answer: answers.USERS, query: PAGE_QUERY },
-      async ({ caller, query: text }, query) => {
-        const { items, next } = pageOf(await access.users(caller), query, nextPath('/v1/users', text));
+      async ({ caller, publicPath, query: text }, query) => {
+        const { items, next } = pageOf(await access.users(caller), query, nextPath(publicPath, text));
         return json(200, { users: items.map(accountToJson), next });
       },
     ),

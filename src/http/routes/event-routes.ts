@@ -66,7 +66,7 @@ export function eventRoutes({ events, traces }: Service): Route[] {
         otherAnswers: {
           [NDJSON_TYPE]: EVENT,
           [EVENT_STREAM_TYPE]: { type: 'string', description: 'each message contains one event as JSON' },
-          [CLOUD_EVENTS_TYPE]: answers.listOf({ ...CLOUD_EVENT, additionalProperties: {} }),
+          [CLOUD_EVENTS_TYPE]: answers.listOf(CLOUD_EVENT),
         },
       },
       async (request, query) => read(events, request, query),

@@ -130,9 +130,9 @@ export function channelRoutes({ channels }: Service): Route[] {
         answer: answers.CHANNELS,
         query: PAGE_QUERY,
       },
-      async ({ caller, names, query: text, signal }, query) => {
+      async ({ caller, names, publicPath, query: text, signal }, query) => {
         const { stream } = named(names);
-        const path = nextPath(`/v1/streams/${stream}/channels`, text);
+        const path = nextPath(publicPath, text);
         const { items, next } = pageOf(await channels.list(caller, { stream }, signal), query, path);
         return json(200, { channels: items, next });
       },
@@ -178,9 +178,9 @@ export function groupRoutes({ groups }: Service): Route[] {
         answer: answers.GROUPS,
         query: PAGE_QUERY,
       },
-      async ({ caller, names, query: text }, query) => {
+      async ({ caller, names, publicPath, query: text }, query) => {
         const { stream } = named(names);
-        const path = nextPath(`/v1/streams/${stream}/groups`, text);
+        const path = nextPath(publicPath, text);
         const { items, next } = pageOf(await groups.list(caller, { stream }), query, path);
         return json(200, { groups: items.map(groupToJson), next });
       },
@@ -322,7 +322,10 @@ function parkedRoutes(groups: Service['groups']): Route[] {
         answer: answers.PARKED,
         query: PARKED_PAGE_QUERY,
       },
-      async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, glob: globs, after }) => {
+      async (
+        { caller, names, publicPath, query: text, signal },
+        { limit = LIMITS.httpPageEvents, glob: globs, after },
+      ) => {
         const { stream, name: group } = named(names);
         const terms = {
           stream,
@@ -331,7 +334,7 @@ function parkedRoutes(groups: Service['groups']): Route[] {
           ...(globs && { globs }),
           ...(after !== undefined && { afterCopyId: after }),
         };
-        const path = nextPath(`/v1/streams/${stream}/groups/${group}/parked`, text);
+        const path = nextPath(publicPath, text);
         const keyOf = ({ copyId }: ParkedEvent): string => formatEventId(copyId);
         return listAnswer('parked', groups.parked(caller, terms, signal), { limit, toJson: parkedToJson, keyOf, path });
       },

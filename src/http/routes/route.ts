@@ -12,6 +12,8 @@ export interface Request {
   /** What stands in the path where the route has a name in braces. */
   readonly names: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
+  /** The path as the caller sees it, including the prefix of a reverse proxy. Build links from it. */
+  readonly publicPath: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: RequestBody;
   readonly caller: Caller;
@@ -135,7 +137,7 @@ export interface Found {
   readonly routes: ReadonlyMap<string, Route>;
 }
 
-/** Finds what is served at a path. Paths are taken as they are written: no name in them needs to be escaped. */
+/** Finds what is served at a path. The names that it returns are still percent-encoded. */
 export class Router {
   private readonly places = new Map<string, Place>();
 

@@ -53,8 +53,8 @@ export function streamRoutes({ streams }: Service): Route[] {
         answer: answers.STREAMS,
         query: PAGE_QUERY,
       },
-      async ({ caller, query: text }, query) => {
-        const { items, next } = pageOf(await streams.list(caller), query, nextPath('/v1/streams', text));
+      async ({ caller, publicPath, query: text }, query) => {
+        const { items, next } = pageOf(await streams.list(caller), query, nextPath(publicPath, text));
         return json(200, { streams: items, next });
       },
     ),
@@ -117,10 +117,10 @@ function namespacesRoute(streams: Service['streams']): Route {
       answer: answers.NAMESPACES,
       query: NAMESPACES_QUERY,
     },
-    async ({ caller, names, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
+    async ({ caller, names, publicPath, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
       const { stream } = named(names);
       const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
-      const path = nextPath(`/v1/streams/${stream}/namespaces`, text);
+      const path = nextPath(publicPath, text);
       return listAnswer('namespaces', parts, {
         limit,
         toJson: summaryToJson,

@@ -67,9 +67,9 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
         answer: answers.WEBHOOKS,
         query: PAGE_QUERY,
       },
-      async ({ caller, names, query: text }, query) => {
+      async ({ caller, names, publicPath, query: text }, query) => {
         const { stream } = named(names);
-        const path = nextPath(`/v1/streams/${stream}/webhooks`, text);
+        const path = nextPath(publicPath, text);
         const { items, next } = pageOf(await webhooks.list(caller, { stream }), query, path);
         return json(200, { webhooks: items.map(webhookToJson), next });
       },

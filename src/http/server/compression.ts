@@ -2,9 +2,13 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
 import zlib from 'node:zlib';
 import { invalidArgument } from '../../base/index.js';
+import { preferred } from './headers.js';
+import { EncodingError, zstdFrames } from './zstd-frames.js';
+
+type Decoder = Transform & zlib.Zlib;
 
 /** Node.js has it from 22.15 on. */
-const { createZstdDecompress } = zlib as typeof zlib & { createZstdDecompress?: (options: object) => Transform };
+const { createZstdDecompress } = zlib as typeof zlib & { createZstdDecompress?: (options: object) => Decoder };
 const ZSTD_WINDOW_LOG_MAX = 100;
 /** What `zstd` packs with, unless it is told to try harder. */
 const ZSTD_WINDOW_LOG = 21;
@@ -14,7 +18,9 @@ const PIECE_BYTES = 64 * 1024;
 interface Encoding {
   /** What it remembers of a body. */
   readonly windowBytes: number;
-  readonly decoder: () => Transform;
+  readonly decoder: () => Decoder;
+  /** Splits a body into parts that each need a new decoder. */
+  readonly split?: typeof zstdFrames;
 }
 
 /** By the names that they have in `Content-Encoding`. */
@@ -24,6 +30,7 @@ const ENCODINGS = new Map<string, Encoding>([
 if (createZstdDecompress !== undefined)
   ENCODINGS.set('zstd', {
     windowBytes: 2 ** ZSTD_WINDOW_LOG,
+    split: zstdFrames,
     decoder: () => createZstdDecompress({ chunkSize: PIECE_BYTES, params: { [ZSTD_WINDOW_LOG_MAX]: ZSTD_WINDOW_LOG } }),
   });
 
@@ -37,17 +44,36 @@ export interface Decoded {
 
 /** Throws INVALID_ARGUMENT for an encoding that is not known. */
 export function decoded(request: IncomingMessage): Decoded {
-  const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
+  const name = request.headers['content-encoding']?.toLowerCase().replace(/^x-gzip$/, 'gzip') || 'identity';
   const encoding = ENCODINGS.get(name);
   if (encoding === undefined && name !== 'identity')
     throw invalidArgument(`content-encoding: must be ${[...ENCODINGS.keys()].join(' or ')}, or omitted`);
   // Else the connection would go with the first failure, and the answer with it.
   const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
   if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };
-  const decoder = encoding.decoder();
-  // Whatever goes wrong shows where the pieces are read.
-  pipeline(Readable.from(pieces), decoder, () => undefined);
-  return { pieces: decoder.iterator(), windowBytes: encoding.windowBytes, close: () => decoder.destroy() };
+  let decoder: Decoder | undefined;
+  async function* decodeAll({ split, decoder: create }: Encoding): AsyncGenerator<Buffer, void, void> {
+    for await (const part of split?.(pieces) ?? [pieces]) {
+      decoder = create();
+      yield* decodeWhole(part, decoder);
+    }
+  }
+  return { pieces: decodeAll(encoding), windowBytes: encoding.windowBytes, close: () => decoder?.destroy() };
+}
+
+/** Fails unless the decoder consumes all input. By default, zlib ignores some trailing data. */
+async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): AsyncGenerator<Buffer, void, void> {
+  let bytes = 0;
+  async function* counted(): AsyncGenerator<Buffer, void, void> {
+    for await (const piece of input) {
+      bytes += piece.byteLength;
+      yield piece;
+    }
+  }
+  // Errors surface when the decoder is read.
+  pipeline(Readable.from(counted()), decoder, () => undefined);
+  yield* decoder;
+  if (decoder.bytesWritten < bytes) throw new EncodingError('unexpected data after the end');
 }
 
 /** Whether a body was not what its encoding says, by what went wrong when it was read. */
@@ -56,7 +82,7 @@ export function isEncodingError(error: unknown): error is Error {
 }
 
 export function acceptsGzip({ 'accept-encoding': accepted = '' }: IncomingHttpHeaders): boolean {
-  return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(String(accepted));
+  return preferred(String(accepted), ['gzip']) !== undefined;
 }
 
 /** What is written to it goes to the response. */

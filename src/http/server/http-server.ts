@@ -154,7 +154,8 @@ function boundedServer(certificates: ServerCertificates | undefined, handler: Re
   };
   const server =
     certificates === undefined ? createServer(options, handler) : secureServer(certificates, options, handler);
-  server.maxHeadersCount = LIMITS.httpHeaders;
+  // Node.js silently drops headers beyond this count. Their total size is limited instead.
+  server.maxHeadersCount = 0;
   // Ends a reader that takes nothing of its answer, too.
   server.timeout = LIMITS.httpIdleMs;
   // A client is not told to go on with a body that would not be read.

@@ -32,9 +32,19 @@ export class Origins {
     return true;
   }
 
-  /** A browser lets any page open a websocket to any server, and says only which page it is. */
-  requireForSocket({ origin, host }: IncomingMessage['headers']): void {
-    const isOwn = origin === undefined || (URL.canParse(origin) && new URL(origin).host === host);
+  /** Whether a `Host` header names one of the allowed origins, as it does behind a proxy that forwards the header. */
+  hasHost(host = ''): boolean {
+    const name = host.replace(/:\d*$/, '').toLowerCase();
+    return this.named.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name);
+  }
+
+  /**
+   * A browser lets any page open a WebSocket to any server, and only reports the page's origin. A page cannot add
+   * headers to the handshake, so `X-Forwarded-Host` comes from a proxy.
+   */
+  requireForSocket({ origin, host, 'x-forwarded-host': forwarded }: IncomingMessage['headers']): void {
+    const hosts = [host, forwarded?.toString().split(',')[0]?.trim()];
+    const isOwn = origin === undefined || (URL.canParse(origin) && hosts.includes(new URL(origin).host));
     if (isOwn || this.named.includes(origin)) return;
     throw new FlotillaError(
       'PERMISSION_DENIED',

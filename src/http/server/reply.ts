@@ -14,6 +14,9 @@ const COMPRESSED_LENGTH_MIN = 1024;
 
 type Headers = Readonly<Record<string, string | number>>;
 
+/** Tells nginx to forward each piece at once. */
+const UNBUFFERED: Headers = { 'X-Accel-Buffering': 'no' };
+
 /** What goes back for one request. */
 export class Reply {
   /** Aborted when the caller is gone, or has its answer. */
@@ -42,7 +45,7 @@ export class Reply {
     const begin = (): Writable => {
       output ??= this.begin(
         status,
-        { ...headers, 'Content-Type': contentType },
+        { ...headers, 'Content-Type': contentType, ...(heartbeat !== undefined && UNBUFFERED) },
         this.takesGzip && heartbeat === undefined,
       );
       return output;

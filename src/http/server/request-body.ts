@@ -111,18 +111,25 @@ export class RequestBody {
     if (request.headers.expect !== undefined) response.writeContinue();
     const isEndless = bytesMax === Number.POSITIVE_INFINITY;
     const { late, end } = isEndless ? NEVER_LATE : lateness(LIMITS.httpBodyMs);
-    const hold = (bytes: number) => (isEndless ? this.memory.holdBriefly(bytes) : this.memory.hold(bytes));
+    // Corruption shows only at the end, so a compressed upload of up to one batch is decoded before any of it is used.
+    let isVerifying = isEndless && windowBytes > 0 && 'content-length' in request.headers;
+    const waiting: Buffer[] = [];
+    const hold = (bytes: number) =>
+      isEndless && !isVerifying ? this.memory.holdBriefly(bytes) : this.memory.hold(bytes);
     try {
       if (windowBytes > 0) await hold(windowBytes);
       for (let bytes = 0; ; ) {
         const next = pieces.next().catch(refuse);
         const { done, value: piece } = await (late === undefined ? next : Promise.race([next, late]));
-        if (done === true) return;
+        if (done === true) return yield* waiting;
         if (signal.aborted) gone();
         bytes += piece.byteLength;
         if (bytes > bytesMax) throw tooLarge();
         await hold(piece.byteLength);
-        yield piece;
+        // A short piece is a view of a much larger buffer of its decoder.
+        waiting.push(isVerifying ? Buffer.from(piece) : piece);
+        isVerifying &&= bytes <= LIMITS.httpBatchBytes && waiting.length <= LIMITS.httpBatchEvents;
+        if (!isVerifying) yield* waiting.splice(0);
       }
     } finally {
       end();

@@ -18,10 +18,12 @@ import { acceptsEventStream } from '../events/read.js';
 import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';
 import { BodyMemory } from './body-memory.js';
+import { checkHeaders } from './headers.js';
 import { Origins } from './origins.js';
 import { isRefusal, type Problem, problemOf } from './problem.js';
 import { Reply } from './reply.js';
 import { RequestBody } from './request-body.js';
+import { decodeTarget, splitTarget } from './request-target.js';
 
 /** What is served below /v1, and to whom. */
 export interface Api {
@@ -112,8 +114,8 @@ export class RequestHandler {
     const reply = new Reply(request, response, this.unsent);
     response.once('close', () => this.connected(socket));
     if (this.origins.greet(request, response)) return;
-    const [path = '', query = ''] = url.split(/\?(.*)/s, 2);
-    const found = this.router.find(path);
+    const target = splitTarget(url);
+    const found = this.router.find(target[0]);
     if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: NOWHERE });
     const { names, routes } = found;
     const route = routes.get(method === 'HEAD' ? 'GET' : method);
@@ -122,10 +124,18 @@ export class RequestHandler {
       const detail = `method not allowed; use ${methods}`;
       return reply.sendProblem({ status: 405, code: 'INVALID_ARGUMENT', detail }, { Allow: methods });
     }
+    let decoded: ReturnType<typeof decodeTarget>;
+    try {
+      checkHeaders(request, Object.keys(route.operation?.headers ?? {}));
+      decoded = decodeTarget(target, names, headers);
+    } catch (error) {
+      this.fail(error, reply, route.path);
+      return;
+    }
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
     const address = socket.remoteAddress ?? '';
-    const parts = { names, query: new URLSearchParams(query), headers, address, body, signal, sentAfterMs };
+    const parts = { headers, address, body, signal, sentAfterMs, ...decoded };
     if (route.operation === undefined) await this.run(route, { ...parts, caller: NOBODY, upgrade: undefined }, reply);
     else await this.call({ route, reply, parts, socket, accept });
     body.close();
@@ -153,7 +163,7 @@ export class RequestHandler {
     let code: ErrorCode | 'OK';
     this.calls.add(call);
     try {
-      requireOwnName(parts.headers.host, socket);
+      if (!this.origins.hasHost(parts.headers.host)) requireOwnName(parts.headers.host, socket);
       if (accept !== undefined) this.origins.requireForSocket(parts.headers);
       const caller = this.admit(call, authorizationIn(parts.headers));
       parts.body.principal = caller.principal;
@@ -299,7 +309,8 @@ function requireOwnName(host: string | undefined, socket: Socket): void {
   if (isOwn || 'encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return;
   throw new FlotillaError(
     'PERMISSION_DENIED',
-    `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address`,
+    `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address, ` +
+      'or list the origin of a reverse proxy with --cors-origin',
   );
 }
 

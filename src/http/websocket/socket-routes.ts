@@ -1,12 +1,15 @@
 import { invalidArgument } from '../../base/index.js';
 import type { Service } from '../../service/index.js';
+import { READ_QUERY } from '../events/read.js';
 import type { Route } from '../routes/route.js';
 import { SocketSession } from './socket-session.js';
 
 /** Publishing and following over a websocket. */
 export function socketRoutes(service: Service): Route[] {
-  const run: Route['run'] = async ({ names, caller, upgrade }) => {
+  const run: Route['run'] = async ({ names, query, caller, upgrade }) => {
     if (upgrade === undefined) throw invalidArgument('upgrade: open this path as a websocket, with ws:// or wss://');
+    const misplaced = [...Object.keys(READ_QUERY), 'group'].find((name) => query.has(name));
+    if (misplaced !== undefined) throw invalidArgument(`${misplaced}: belongs in the subscribe message, not the URL`);
     const socket = await upgrade.accept();
     await new SocketSession({ ...upgrade, service, socket, caller, stream: names['stream'] ?? '' }).run();
     return undefined;

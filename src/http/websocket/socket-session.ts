@@ -147,7 +147,7 @@ export class SocketSession {
       );
     const { meter } = this.caller;
     const caller = meter === undefined ? this.caller : { ...this.caller, meter: meter.again() };
-    const options = { id, service, caller, socket };
+    const options = { id, service, caller, socket, onGap: query.onGap };
     if (group !== undefined && Object.keys(query).length > 0)
       throw invalidArgument(`${Object.keys(query)[0]}: a group has its own filter and position`);
     const subscription =

@@ -1,8 +1,9 @@
 import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import type { MemberAnswer, MemberRequest, ReadRequest, ReadSink, Service } from '../../service/index.js';
+import type { MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
+import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
 import { deliveryToJson } from '../routes/group-routes.js';
 import type { JsonSocket } from './json-socket.js';
@@ -30,6 +31,7 @@ export interface SubscriptionOptions {
   readonly socket: JsonSocket;
   /** So many events may be with the caller unanswered. */
   readonly credit: number;
+  readonly onGap: 'fail' | 'continue' | undefined;
 }
 
 /** All that a stream has, and what comes. */
@@ -50,7 +52,8 @@ export class TailSubscription implements Subscription {
     const { id, service, caller, socket } = this.options;
     signal.addEventListener('abort', () => this.renew(), { once: true });
     let position: string | undefined;
-    const sink: ReadSink = {
+    const sink: TailSink = {
+      onGap: this.options.onGap === 'continue' ? (gap) => socket.send({ op: 'gap', id, ...gap }) : undefined,
       send: (part) => {
         if (part.kind === 'started') {
           if (this.request.latest === true) position = caughtUpPosition(this.request, part.endId);
@@ -68,7 +71,7 @@ export class TailSubscription implements Subscription {
       },
       whenOpen: () => this.whenRenewed(signal) ?? socket.whenOpen(),
     };
-    await service.events.readInto(caller, this.request, sink, signal);
+    await tailAcrossGaps(service.events, caller, this.request, sink, signal);
   }
 
   answer({ count, acknowledged, refused, extended }: Answers): void {

@@ -1,0 +1,79 @@
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { invalidArgument } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
+
+/** The weight of each name in a header such as `Accept` or `Accept-Encoding`. Names are in lowercase. */
+export function weightsIn(header = ''): Map<string, number> {
+  const weights = new Map<string, number>();
+  // A quoted parameter may contain commas and semicolons.
+  for (const item of header.replace(/"(?:[^"\\]|\\.)*"?/g, '""').split(',')) {
+    const [name = '', ...parameters] = item.split(';').map((part) => part.trim().toLowerCase());
+    const weight = Number(parameters.find((each) => /^q=(?:\d+\.?|\d*\.\d+)$/.test(each))?.slice(2) ?? 1);
+    if (name !== '') weights.set(name, Math.max(weight, weights.get(name) ?? 0));
+  }
+  return weights;
+}
+
+/** The offer that the header names with the highest weight above zero. Earlier offers win ties. */
+export function preferred(header: string | undefined, offers: readonly string[]): string | undefined {
+  const weights = weightsIn(header);
+  const highest = Math.max(...offers.map((offer) => weights.get(offer) ?? 0));
+  return highest > 0 ? offers.find((offer) => weights.get(offer) === highest) : undefined;
+}
+
+const PATH = /^(?:\/[\w.~%!$&()*+;=:@-]+)*$/;
+const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?:\/|$)/i;
+
+/**
+ * The path under which reverse proxies serve this node, without a trailing slash. Throws INVALID_ARGUMENT unless it is
+ * a plain path, so that links never lead to another host.
+ */
+export function forwardedPrefix({ 'x-forwarded-prefix': header }: IncomingHttpHeaders): string {
+  if (header === undefined) return '';
+  const parts = String(header)
+    .split(',')
+    .map((part) => part.trim().replace(/\/$/, ''));
+  if (parts.every((part) => PATH.test(part) && !DOT_SEGMENT.test(part))) return parts.join('');
+  throw invalidArgument(`x-forwarded-prefix: ${excerpt(String(header))} is not a path such as /flotilla`);
+}
+
+/** If one of these is repeated, Node.js drops the later values or joins all of them into a new one. */
+const SINGLE = /^(?:authorization$|content-type$|idempotency-key$|last-event-id$|ce-)/;
+
+/** Headers that restrict a write and that no route evaluates. */
+const UNSUPPORTED: ReadonlySet<string> = new Set(['if-match', 'if-none-match', 'if-unmodified-since']);
+
+const MISSPELLINGS = [
+  ['append-condition', /^(?:x[-_])?(?:flotilla[-_])?(?:append[-_]?)?conditions?$/],
+  ['idempotency-key', /^(?:x[-_])?(?:flotilla[-_])?idempoten(?:cy|ce|t)[-_]?(?:key|id|token)$/],
+] as const;
+
+/**
+ * Throws INVALID_ARGUMENT if serving the request would drop or alter a header that changes its meaning. Reduces
+ * identical repeats of a header to one. `declared` lists the headers that the route reads.
+ */
+export function checkHeaders(
+  { method, headers, headersDistinct }: Pick<IncomingMessage, 'method' | 'headers' | 'headersDistinct'>,
+  declared: readonly string[],
+): void {
+  const isWrite = method !== 'GET' && method !== 'HEAD';
+  const known = declared.map((name) => name.toLowerCase());
+  for (const [name, values = []] of Object.entries(headersDistinct)) {
+    if (values.length > 1 && SINGLE.test(name)) {
+      if (new Set(values).size > 1) throw invalidArgument(`${name}: appears ${values.length} times; send it once`);
+      headers[name] = values[0];
+    }
+    if (isWrite && !known.includes(name)) checkUndeclared(name, headers, known);
+  }
+  if ((headers['transfer-encoding'] ?? 'chunked').toLowerCase() !== 'chunked')
+    throw invalidArgument('transfer-encoding: must be chunked; use content-encoding for compression');
+}
+
+function checkUndeclared(name: string, headers: IncomingHttpHeaders, known: readonly string[]): void {
+  if (UNSUPPORTED.has(name) || name === 'append-condition')
+    throw invalidArgument(`${name}: is not supported; only appends can be conditional, with append-condition`);
+  if (name === 'content-range') throw invalidArgument(`${name}: is not supported; send the whole body`);
+  for (const [intended, spellings] of MISSPELLINGS)
+    if (spellings.test(name) && known.includes(intended) && headers[intended] === undefined)
+      throw invalidArgument(`${name}: unknown header; did you mean ${intended}?`);
+}

@@ -1,0 +1,26 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import { decodeHeader, decodePercent } from '../../wire/index.js';
+import type { Request } from '../routes/route.js';
+import { forwardedPrefix } from './headers.js';
+
+/** Splits a URL into path and query. Clients that append a path to a base URL often double the first slash. */
+export function splitTarget(url: string): readonly [path: string, query: string] {
+  const [path = '', query = ''] = url.split(/\?(.*)/s, 2);
+  return [path.replace(/^\/(?=\/v1\/)/, ''), query];
+}
+
+/** Decodes the names in the path, and the query. Throws INVALID_ARGUMENT if they are not UTF-8. */
+export function decodeTarget(
+  [path, query]: ReturnType<typeof splitTarget>,
+  names: Request['names'],
+  headers: IncomingHttpHeaders,
+): Pick<Request, 'names' | 'query' | 'publicPath'> {
+  // URLSearchParams would turn invalid bytes into U+FFFD, and a filter would silently match something else.
+  const decode = (text = ''): string => decodePercent(decodeHeader(text).replaceAll('+', ' '), 'query');
+  const pairs = query.split('&').flatMap((pair) => (pair === '' ? [] : [pair.split(/=(.*)/s, 2)]));
+  return {
+    names: Object.fromEntries(Object.entries(names).map(([name, text]) => [name, decodePercent(text, name)])),
+    query: new URLSearchParams(pairs.map(([name, value]): [string, string] => [decode(name), decode(value)])),
+    publicPath: forwardedPrefix(headers) + path,
+  };
+}

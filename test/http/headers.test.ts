@@ -1,0 +1,118 @@
+/** Properties of the header and URL parsers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FlotillaError } from '../../src/base/index.js';
+import { conditionsIn } from '../../src/http/events/append.js';
+import { forwardedPrefix, preferred, weightsIn } from '../../src/http/server/headers.js';
+import { decodeTarget } from '../../src/http/server/request-target.js';
+import { credentialIn } from '../../src/http/websocket/json-socket.js';
+import { newEventFromHeaders } from '../../src/wire/index.js';
+import { fc } from '../support/fast-check.js';
+
+const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }));
+const space = fc.constantFrom('', ' ', '\t ');
+const token = fc.stringMatching(/^[a-z][a-z0-9_-]{0,8}$/);
+const noise = fc.string({ unit: fc.constantFrom(...'/\\.,;="% {}[]:?#@aqé0', '%2e', '%C3', '"globs"', 'flotilla') });
+
+/** What Node.js reports for text that was sent as UTF-8. */
+const received = (sent: string): string => Buffer.from(sent).toString('latin1');
+const quoted = (value: string): string => `"${value.replace(/["\\]/g, '\\$&')}"`;
+
+function extensionOf(header: string): string | undefined {
+  const headers = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/s', 'ce-type': 't', 'ce-note': header };
+  return newEventFromHeaders(headers, new Uint8Array()).metadata?.get('note');
+}
+
+function unlessRefused<Result>(parse: () => Result): Result | undefined {
+  try {
+    return parse();
+  } catch (error) {
+    assert.ok(error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT', String(error));
+    return undefined;
+  }
+}
+
+test('weights are read regardless of case, spacing and quoted parameters', () => {
+  const item = fc.record({ name: token, weight: fc.nat(4).map((quarters) => quarters / 4), gap: space, note: noise });
+  fc.assert(
+    fc.property(fc.uniqueArray(item, { selector: ({ name }) => name }), (items) => {
+      const header = items
+        .map(({ name, weight, gap, note }) => `${gap}${name.toUpperCase()};x=${quoted(note)}${gap};${gap}Q=${weight}`)
+        .join(',');
+      const weights = new Map(items.map(({ name, weight }) => [name, weight]));
+      assert.deepEqual(weightsIn(header), weights);
+      const [best] = items.filter(({ weight }) => weight > 0).sort((left, right) => right.weight - left.weight);
+      assert.equal(preferred(header, [...weights.keys()]), best?.name);
+    }),
+  );
+});
+
+test('conditions are read exactly as they were sent', () => {
+  const condition = fc.tuple(fc.array(text), fc.array(text)).map(([globs, types]) => ({ globs, types }));
+  fc.assert(
+    fc.property(fc.array(condition, { minLength: 1, maxLength: 4 }), (conditions) => {
+      const header = conditions.map((each) => received(JSON.stringify(each))).join(', ');
+      const expected = conditions.map((each) => ({ after: undefined, ...each }));
+      assert.deepEqual(conditionsIn({ 'append-condition': header }), expected);
+    }),
+  );
+});
+
+test('a CloudEvents attribute may be percent-encoded, raw or quoted', () => {
+  fc.assert(
+    fc.property(text, (value) => {
+      assert.equal(extensionOf(encodeURIComponent(value)), value);
+      assert.equal(extensionOf(received(value.replace(/[%"]/g, encodeURIComponent))), value);
+      assert.equal(extensionOf(received(quoted(value.replaceAll('%', '%25')))), value);
+    }),
+  );
+});
+
+test('the prefixes of several proxies are joined', () => {
+  const path = fc.array(token).map((segments) => segments.map((segment) => `/${segment}`).join(''));
+  fc.assert(
+    fc.property(fc.array(path), fc.constantFrom('', '/'), space, (paths, end, gap) => {
+      const header = paths.map((each) => each + end).join(`,${gap}`);
+      assert.equal(forwardedPrefix({ 'x-forwarded-prefix': header }), paths.join(''));
+    }),
+  );
+});
+
+test('the WebSocket credential is found on either side of the subprotocol', () => {
+  fc.assert(
+    fc.property(token, space, (key, gap) => {
+      for (const header of [`flotilla,${gap}${key}`, `${key}${gap},flotilla`]) assert.equal(credentialIn(header), key);
+    }),
+  );
+});
+
+test('names and queries are decoded without loss', () => {
+  fc.assert(
+    fc.property(text, fc.array(fc.tuple(text, text)), (name, pairs) => {
+      const target = decodeTarget(['/', String(new URLSearchParams(pairs))], { name: encodeURIComponent(name) }, {});
+      assert.deepEqual([target.names, [...target.query]], [{ name }, pairs]);
+    }),
+  );
+});
+
+test('malformed values are refused instead of being dropped or altered', () => {
+  fc.assert(
+    fc.property(noise, (raw) => {
+      const header = raw.trim();
+      assert.notDeepEqual(
+        unlessRefused(() => conditionsIn({ 'append-condition': header })),
+        [],
+      );
+      assert.doesNotMatch(unlessRefused(() => extensionOf(header)) ?? '', /\uFFFD/);
+      assert.doesNotMatch(String(unlessRefused(() => [...decodeTarget(['/', header], {}, {}).query])), /\uFFFD/);
+      assert.notEqual(
+        unlessRefused(() => credentialIn(header)),
+        'flotilla',
+      );
+      assert.ok([...weightsIn(header).values()].every((weight) => weight >= 0));
+      const link = `${unlessRefused(() => forwardedPrefix({ 'x-forwarded-prefix': `/${header}` })) ?? ''}/v1`;
+      assert.equal(new URL(link, 'http://localhost').href, `http://localhost${link}`);
+    }),
+    { numRuns: 1000 },
+  );
+});
