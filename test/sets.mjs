@@ -10,6 +10,8 @@ export const LONG = [
   'test/cluster/api/any-node.test.ts',
   'test/cluster/operations/backup.test.ts',
   'test/cluster/operations/bad-commands.test.ts',
+  'test/cluster/operations/budgets.test.ts',
+  'test/cluster/produce/overload.test.ts',
   'test/cluster/api/browser.test.ts',
   'test/cluster/consume/channels.test.ts',
   'test/cluster/faults/chaos.test.ts',

@@ -17,7 +17,7 @@ export const ACCESS_LIMITS = {
   /** Characters of a password, at least and at most. */
   passwordLengthMin: 8,
   passwordLength: 256,
-  /** So many log-ins from one address may fail, or be under way, in each minute; so many addresses are remembered. */
+  /** So many log-ins from one address may fail in each minute; so many addresses are remembered. */
   failedLogIns: 10,
   logInAddresses: 10_000,
   /** A token travels in a header, beside others. */
@@ -27,11 +27,8 @@ export const ACCESS_LIMITS = {
   /** What --max-token-age may be set to. */
   tokenMsMin: 1_000,
   tokenMsMax: 365 * 24 * 60 * 60 * 1000,
-  /** Calls under way of one API key or user, with its tokens: three quarters of all that there may be … */
+  /** Calls under way of one API key or user, with its tokens: three quarters of all that there may be. */
   callsPerPrincipal: 3072,
-  /** … and of those over HTTP. */
-  httpCallsPerPrincipal: 144,
-  httpEventStreamsPerPrincipal: 1152,
   /** Log-ins under way, over gRPC and as many over HTTP: anybody can begin one, and never end it. */
   callsOfNobody: 48,
   callsOfNobodyPerAddress: 32,

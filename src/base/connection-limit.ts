@@ -1,38 +1,64 @@
+export interface LimitedConnection {
+  /** Whether any bytes have arrived. */
+  readonly hasSpoken: boolean;
+  destroy(): void;
+}
+
 /**
- * Open connections, of which there are at most so many. Where one more comes, that one goes which has had nothing under
- * way for longest: a caller that opens connections and is silent on them keeps nobody out.
+ * Limits open connections by closing an idle one for each that arrives above the limit. Idle connections wait in three
+ * queues, and the longest queue loses its oldest, so a flood of one kind displaces only its own kind.
  */
-export class ConnectionLimit<Connection extends { destroy(): void }> {
+export class ConnectionLimit<Connection extends LimitedConnection> {
   private readonly max: number;
-  private readonly open = new Set<Connection>();
-  /** Those with nothing under way; that which has been so for longest comes first. */
-  private readonly idle = new Set<Connection>();
+  /** The number of calls in progress on each open connection. */
+  private readonly calls = new Map<Connection, number>();
+  private readonly silent = new Set<Connection>();
+  /** These have sent something, but no call was accepted yet. */
+  private readonly greeted = new Set<Connection>();
+  private readonly served = new Set<Connection>();
+  private readonly queues = [this.silent, this.greeted, this.served];
 
   constructor(max: number) {
     this.max = max;
   }
 
   opened(connection: Connection): void {
-    this.open.add(connection);
-    this.idle.add(connection);
-    if (this.open.size <= this.max) return;
-    // Where all others have something under way it is the new one.
-    const [longest = connection] = this.idle;
-    // Now: the system tells of the end of a connection only after more of them may have come.
-    this.closed(longest);
-    longest.destroy();
+    const victim = this.calls.size < this.max ? undefined : (this.victim() ?? connection);
+    this.calls.set(connection, 0);
+    this.silent.add(connection);
+    if (victim === undefined) return;
+    // More connections may arrive before the system reports that this one has closed.
+    this.closed(victim);
+    victim.destroy();
   }
 
+  /** Protects a connection until a matching call of {@link rested}. */
   busy(connection: Connection): void {
-    this.idle.delete(connection);
+    const calls = this.calls.get(connection);
+    if (calls === undefined) return;
+    this.calls.set(connection, calls + 1);
+    if (calls === 0) for (const queue of this.queues) queue.delete(connection);
   }
 
   rested(connection: Connection): void {
-    if (this.open.has(connection)) this.idle.add(connection);
+    const calls = this.calls.get(connection);
+    if (calls === undefined) return;
+    this.calls.set(connection, calls - 1);
+    if (calls === 1) this.served.add(connection);
   }
 
   closed(connection: Connection): void {
-    this.open.delete(connection);
-    this.idle.delete(connection);
+    this.calls.delete(connection);
+    for (const queue of this.queues) queue.delete(connection);
+  }
+
+  private victim(): Connection | undefined {
+    for (;;) {
+      const longest = this.queues.reduce((one, other) => (other.size > one.size ? other : one));
+      const [oldest] = longest;
+      if (longest !== this.silent || oldest?.hasSpoken !== true) return oldest;
+      this.silent.delete(oldest);
+      this.greeted.add(oldest);
+    }
   }
 }

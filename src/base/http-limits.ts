@@ -3,10 +3,9 @@ const MiB = 1024 * KiB;
 
 /** What the HTTP port takes: a part of `LIMITS`, for its readers. */
 export const HTTP_LIMITS = {
-  httpConnections: 2048,
-  /** Event streams under way … */
+  /** Requests in progress, by kind. A low limit of open files reduces them: see `descriptorBudget`. */
   httpEventStreams: 1536,
-  /** … and other calls of the API: what is left of the connections is for health and metrics. */
+  httpWebSockets: 1536,
   httpCalls: 192,
   /** What callers have not yet taken of all answers. */
   httpUnsentBytes: 32 * MiB,

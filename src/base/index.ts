@@ -7,6 +7,7 @@ export * from './call-limit.js';
 export * from './caller.js';
 export * from './connection-limit.js';
 export * from './consecutive.js';
+export * from './descriptor-budget.js';
 export * from './dropping-queue.js';
 export * from './errors.js';
 export * from './identifiers.js';

@@ -147,6 +147,9 @@ export const LIMITS = {
   /** Appends on their way to one follower, unacknowledged. */
   replicationWindowBytes: 16 * MiB,
   replicationWindowMessages: 256,
+  /** The range of the limit on appends in progress on a node, over all streams. */
+  appendWindowBytes: 64 * MiB,
+  appendWindowBytesMin: 1 * MiB,
   pendingReadIndexes: 65536,
   /** Batches of one produce stream that were taken in and not yet answered. */
   produceStreamInFlight: 1024,
@@ -203,7 +206,7 @@ export const LIMITS = {
   standardRequestBytes: 64 * KiB,
 
   // Connections
-  /** Open connections of one node's port. */
+  /** gRPC connections with client calls in progress, if the limit of open files allows that many. */
   connections: 4096,
   concurrentStreamsPerConnection: 2048,
   /** Calls under way on all of them: each takes some 12 KiB, whatever it does. */
@@ -276,6 +279,9 @@ export const LIMITS = {
   uncollectedBytes: 48 * MiB,
   cacheBytesMin: 1 * MiB,
   cacheBytesMax: 64 * 1024 * MiB,
+  /** A log is rewritten if that frees at least the first size and copies at most the second. */
+  reclaimedBytesMin: 512 * KiB,
+  rewrittenBytes: 4 * MiB,
   /** One read of cold records. */
   readChunkBytes: 1 * MiB,
   /** Waiting writes are merged into one up to this size (or one larger write). */

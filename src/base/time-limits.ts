@@ -23,6 +23,14 @@ export const TIME_LIMITS = {
   outcomeWaitUnheardMs: 250,
   /** A sealed segment without a reader is closed after this time. */
   sealedSegmentIdleMs: 5000,
+  /** An unused replica closes its database and files after this time. */
+  replicaIdleMs: 10_000,
+  /** How long a file operation waits if the process has no descriptor left. */
+  descriptorWaitMs: 10_000,
+  /** The delay before a mostly expired log is rewritten, and so the shortest time between two rewrites. */
+  reclaimDelayMs: 5000,
+  /** If appends take longer than this, nodes accept fewer and producers send fewer. */
+  appendDelayMs: 2000,
   readIndexTimeoutMs: 2000,
   /** How long a stop waits for producers to go over to the next leader … */
   changeOverMs: 250,

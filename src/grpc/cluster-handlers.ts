@@ -49,8 +49,18 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
   };
 }
 
-/** Asks another node by the same call. */
-export const askNodeOver =
+/** Asks another node for its status. Concurrent requests share a call, because each call opens a connection. */
+export function askNodeOver(security: ChannelSecurity | undefined): AskNode {
+  const ask = askingOver(security);
+  const inFlight = new Map<number, ReturnType<AskNode>>();
+  return (member) => {
+    const answer = inFlight.get(member.actor) ?? ask(member).finally(() => inFlight.delete(member.actor));
+    inFlight.set(member.actor, answer);
+    return answer;
+  };
+}
+
+const askingOver =
   (security: ChannelSecurity | undefined): AskNode =>
   async ({ actor, address }) => {
     const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });

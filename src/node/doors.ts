@@ -1,9 +1,18 @@
-import { AssertionFailure, type Caller, FlotillaError, LIMITS, NOBODY } from '../base/index.js';
+import {
+  AssertionFailure,
+  type BudgetName,
+  type BudgetUse,
+  type Caller,
+  FlotillaError,
+  LIMITS,
+  NOBODY,
+  present,
+} from '../base/index.js';
 import { addClientServices, askNodeOver, BatchThread } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
 import { Allowance, type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
-import { type Credentials, RpcServer, UNPROTECTED } from '../rpc/server.js';
+import { type ConnectionBudgetOptions, type Credentials, RpcServer, UNPROTECTED } from '../rpc/server.js';
 import {
   authorize,
   type ClusterView,
@@ -12,6 +21,7 @@ import {
   type ServiceObserver,
   takeInMember,
 } from '../service/index.js';
+import { nodeDisk, processBudget } from '../storage/index.js';
 import type { Stream } from '../stream/index.js';
 import { proto } from '../wire/index.js';
 import { AuditLog } from './audit-log.js';
@@ -88,6 +98,7 @@ export class Doors {
     };
     this.batches = new BatchThread({ event: limits, messageBytesMax: MESSAGE_BYTES_MAX });
     this.server = new RpcServer({
+      ...connectionBudget(metrics),
       clusterId: () => directory.identity.clusterId,
       largeRequests: this.batches,
       security: protection,
@@ -100,6 +111,7 @@ export class Doors {
       },
     });
     this.http = new HttpServer({
+      ...connectionBudget(metrics),
       readiness: () => node.readiness(),
       exposition: () => metrics.exposition(),
       certificates: security?.certificates,
@@ -116,6 +128,17 @@ export class Doors {
     });
     addClientServices(this.server, this.service, () => node.view().cluster?.state.isMigrated === true);
     addPeerService(this.server, node, this.service);
+  }
+
+  /** Live views of the node's budgets. */
+  budgets(): Record<BudgetName, BudgetUse> {
+    return {
+      databases: present(nodeDisk.budget, "the host's disk has a budget").databases,
+      peer_connections: this.server.shares.peer,
+      grpc_connections: this.server.shares.client,
+      append_bytes: this.service.intake.window,
+      ...this.http.shares,
+    };
   }
 
   /** Binds the gRPC port; returns it. */
@@ -150,6 +173,10 @@ export class Doors {
     await this.batches.close();
     await this.http.close();
   }
+}
+
+function connectionBudget({ budgetRefusals }: NodeParts['metrics']): ConnectionBudgetOptions {
+  return { budget: processBudget(), onBudgetExhausted: (budget) => budgetRefusals.inc({ budget }) };
 }
 
 function observerOf(auditLog: AuditLog, status: StatusLog | undefined): ServiceObserver {

@@ -1,15 +1,18 @@
-import { FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
+import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
 import { VERSION_4 } from '../machine/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, handOver, type Service } from '../service/index.js';
+import { processBudget } from '../storage/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
 import { NodeKey, SPOKEN_VERSIONS, vouch } from '../wire/index.js';
+import { mirrorBudgets } from './budget-metrics.js';
 import { ClusterMember, joinCluster, type NodeParts, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { Doors, type Inside } from './doors.js';
 import { KnownAccounts } from './known-accounts.js';
+import { MemberReadiness } from './member-readiness.js';
 import { SpokenVersions } from './spoken-versions.js';
 import { StatusLog } from './status-log.js';
 import { VERSION } from './version.js';
@@ -32,6 +35,7 @@ export class FlotillaNode implements Inside {
   private self: Member;
   private formation: Formation | undefined;
   private member: ClusterMember | undefined;
+  private memberReadiness: MemberReadiness | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
   private boundHttpPort: number | undefined;
   private settle: ((outcome: { readonly error?: unknown }) => void) | undefined;
@@ -53,6 +57,7 @@ export class FlotillaNode implements Inside {
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
     this.doors = new Doors(parts, this, this.status);
+    mirrorBudgets(parts.metrics, this.doors.budgets());
   }
 
   /** What clients may ask of this node; an embedding program asks it without a socket. */
@@ -92,6 +97,9 @@ export class FlotillaNode implements Inside {
     this.boundHttpPort = await this.doors.listenHttp();
     const { dataDirectory } = config;
     logging.logger('node').info({ version: VERSION, address: this.address, dataDirectory }, 'listening');
+    const { limit } = processBudget();
+    if (limit < DESCRIPTOR_LIMIT_MIN)
+      logging.logger('node').warn({ limit }, `the limit of open files is below ${DESCRIPTOR_LIMIT_MIN}; raise it`);
     void this.joinIn(this.formation);
   }
 
@@ -207,7 +215,6 @@ export class FlotillaNode implements Inside {
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
-      this.doors.setServing(true);
       this.accounts.follow(member.replication.cluster, () => this.doors.reauthenticate());
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
@@ -219,11 +226,11 @@ export class FlotillaNode implements Inside {
   }
 
   private async announceReady(member: ClusterMember): Promise<void> {
-    const { group } = member.stream;
-    while (this.phase === 'serving' && group.leader === undefined) await group.roleChanged();
-    while (this.phase === 'serving' && member.isMigrating) await member.replication.cluster.group.roleChanged();
-    if (this.phase === 'serving')
-      this.parts.logging.logger('node').info({ address: this.address, httpPort: this.httpPort }, 'ready');
+    this.memberReadiness = new MemberReadiness(member);
+    await this.memberReadiness.reached(() => this.phase === 'serving');
+    if (this.phase !== 'serving') return;
+    this.doors.setServing(true);
+    this.parts.logging.logger('node').info({ address: this.address, httpPort: this.httpPort }, 'ready');
   }
 
   /** What /readyz says. */
@@ -234,13 +241,12 @@ export class FlotillaNode implements Inside {
   }
 
   private reasonsNotReady(): string[] {
-    const { member, formation } = this;
+    const { formation } = this;
     switch (this.phase) {
       case 'forming':
         return [formation?.purpose ?? 'the node is starting', ...(formation?.waitingFor ?? [])];
       case 'serving':
-        if (member === undefined) return [];
-        return member.reasonsLeaderless();
+        return this.memberReadiness?.reasons ?? ['the node is starting'];
       case 'removed':
         return [REMOVED];
       case 'leaving':

@@ -145,6 +145,10 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     return this.peerAt(seat)?.control.linkState === 'open';
   }
 
+  canForwardTo(actor: ActorId): boolean {
+    return this.peers.get(actor)?.bulk.linkState === 'open';
+  }
+
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean {
     const peer = this.peers.get(to);
     if (peer === undefined || !mayTell(message, peer.member, this.options.events.seatOf(group, to))) return false;

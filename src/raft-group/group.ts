@@ -322,6 +322,7 @@ export class Group<C extends Command, M extends StateMachine> {
     this.parts.campaigns.end(this.id);
     this.replicator.stop();
     this.proposer.stop();
+    this.cutter.stop();
     this.parts.readIndexes.stop();
     this.parts.committed.stop();
     this.parts.roles.wake();

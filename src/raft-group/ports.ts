@@ -82,6 +82,8 @@ export interface GroupLog {
    * records are given up by whole segments, up to one that has its checkpoint.
    */
   cutPoint(index: LogIndex): LogIndex;
+  /** Makes an applied record a cut point, if the log after it is small enough to be copied. Rejects as a read does. */
+  addCutPoint?(index: LogIndex): Promise<void>;
   /**
    * All that a log which begins after `index` builds on. `index` is where this
    * log begins, or a cut point of it; POSITION_REMOVED where it was given up.

@@ -6,23 +6,16 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
-import {
-  type Caller,
-  CallLimit,
-  ConnectionLimit,
-  FlotillaError,
-  invalidArgument,
-  LIMITS,
-  NOBODY,
-  present,
-} from '../base/index.js';
+import { type Caller, CallLimit, FlotillaError, invalidArgument, LIMITS, NOBODY, present } from '../base/index.js';
 import { isCompression } from '../wire/index.js';
 import { CallPace } from './call-pace.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
+import { type CallKind, type ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
 import { type StreamListener, takeStreamListener } from './grpc-internals/index.js';
 import { type InboundMethod, InboundStream } from './inbound-stream.js';
+import type { PortConnection } from './port-connections.js';
 import {
   type Credentials,
   hasClusterKey,
@@ -45,7 +38,12 @@ const STREAM_HEADER = 'flotilla-inbound-stream';
 /** A connection is pinged at most this often to bring its time up to date. */
 const PING_MS = 100;
 
+const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
+/** Nodes ask each other for it, and operators need it most when a node is full. */
+const STATUS = '/flotilla.v1.ClusterService/GetStatus';
+
 interface Connection {
+  readonly socket: PortConnection;
   readonly budgets: ConnectionBudgets;
   readonly hasClusterKey: boolean;
   /**
@@ -68,7 +66,7 @@ export interface Nesting {
   paced(step: () => void): void;
 }
 
-interface InboundOptions {
+interface InboundOptions extends ConnectionBudgetOptions {
   /** The cluster that the node belongs to, once there is one. */
   readonly clusterId?: (() => string | undefined) | undefined;
   /** Default: everybody may call. */
@@ -85,13 +83,18 @@ interface InboundOptions {
  * "Limits".
  */
 export class Inbound {
+  readonly sockets: GrpcConnections;
   private readonly methods = new Map<string, InboundMethod>();
   private readonly streams = new Map<string, InboundStream>();
   private readonly budgets = new CallerBudgets();
   private readonly connections = new WeakMap<ServerHttp2Session, Connection>();
   private readonly pace = new CallPace();
-  private readonly limit = new ConnectionLimit<ServerHttp2Session>(LIMITS.connections);
-  private readonly calls = new CallLimit<ServerHttp2Session>(LIMITS.calls);
+  /** Separate limits, so that calls of clients never close a peer's connection or refuse a health check. */
+  private readonly calls: Readonly<Record<CallKind, CallLimit<ServerHttp2Session>>> = {
+    client: new CallLimit(LIMITS.calls),
+    peer: new CallLimit(LIMITS.calls),
+    probe: new CallLimit(LIMITS.calls / 4),
+  };
   private readonly clusterId: () => string | undefined;
   private readonly security: Pick<ServerSecurity, 'authenticate'>;
   private readonly metered: (caller: Caller) => Caller;
@@ -105,7 +108,9 @@ export class Inbound {
     metered = (caller) => caller,
     onAnswered,
     onConnected,
+    ...budget
   }: InboundOptions) {
+    this.sockets = new GrpcConnections(budget);
     this.clusterId = clusterId;
     this.security = security;
     this.metered = metered;
@@ -127,7 +132,7 @@ export class Inbound {
       stream.on('error', () => undefined);
       const session = stream.session as ServerHttp2Session | undefined;
       // Told of a moment later, when its connection may be gone.
-      if (session === undefined || !this.mayBegin(stream, session)) return;
+      if (session === undefined || !this.mayBegin(stream, session, String(headers[':path']))) return;
       this.pace.run(session, () => {
         // Its caller may have given it up before its turn.
         if (!stream.destroyed) this.onStream(stream, session, headers, handle);
@@ -169,9 +174,9 @@ export class Inbound {
       if (budgets === undefined) throw tooManyCalls(caller.principal);
       const end = (): void => {
         budgets.ended();
-        if (this.calls.end(session)) this.limit.rested(session);
+        this.calls.client.end(session);
       };
-      if (this.calls.begin(session)) return end;
+      if (this.calls.client.begin(session)) return end;
       end();
       throw tooManyCalls('this connection');
     };
@@ -182,26 +187,29 @@ export class Inbound {
     session.setLocalWindowSize(LIMITS.flowControlWindowBytes);
     const budgets = this.budgets.connected(session.socket.remoteAddress ?? '');
     session.once('close', () => {
-      this.limit.closed(session);
-      this.calls.closed(session);
+      for (const calls of Object.values(this.calls)) calls.closed(session);
       budgets.close();
     });
     this.connections.set(session, {
+      socket: this.sockets.port.of(session.socket),
       budgets,
       hasClusterKey: hasClusterKey(session),
       sentAfterMs: performance.now(),
       isPinged: false,
       isTold: false,
     });
-    this.limit.opened(session);
   }
 
-  private mayBegin(stream: ServerHttp2Stream, session: ServerHttp2Session): boolean {
-    this.limit.busy(session);
-    stream.once('close', () => {
-      if (this.calls.end(session)) this.limit.rested(session);
-    });
-    if (this.calls.begin(session)) return true;
+  private kindOf(path: string, session: ServerHttp2Session): CallKind {
+    if (path === HEALTH_CHECK) return 'probe';
+    if (this.methods.get(path)?.admits !== 'nodes') return 'client';
+    return this.security === UNPROTECTED || this.connections.get(session)?.hasClusterKey === true ? 'peer' : 'client';
+  }
+
+  private mayBegin(stream: ServerHttp2Stream, session: ServerHttp2Session, path: string): boolean {
+    const calls = this.calls[this.kindOf(path, session)];
+    stream.once('close', () => calls.end(session));
+    if (calls.begin(session)) return true;
     // Not while the connection still takes in what began it.
     setImmediate(() => resetStream(stream, constants.NGHTTP2_REFUSED_STREAM));
     return false;
@@ -218,24 +226,20 @@ export class Inbound {
     const encoding = String(headers[COMPRESSION_HEADER] ?? 'identity');
     const compression = isCompression(encoding) ? encoding : undefined;
     if (method === undefined || (compression === undefined && encoding !== 'identity')) {
-      const unknown = `${path}: this node does not support this call; check its Flotilla version`;
-      const error =
-        method === undefined
-          ? new FlotillaError('FOREIGN_NODE', unknown)
-          : invalidArgument(`grpc-encoding: ${encoding} is not supported; use identity, gzip or deflate`);
-      const accepted = { 'grpc-accept-encoding': 'identity,deflate,gzip' };
-      refuseStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
+      refuseUnsupported(stream, path, method === undefined ? undefined : encoding);
       return;
     }
     const connection = present(this.connections.get(session), 'a session is told before its streams');
     const credentials = { authorization: headers.authorization, hasClusterKey: connection.hasClusterKey };
     const peer = `${session.socket.remoteAddress}:${session.socket.remotePort}`;
-    let caller: Caller;
+    let caller: Caller = NOBODY;
     try {
       caller = this.callerOf(credentials, method, peer);
+      const kind = path === STATUS ? 'probe' : this.kindOf(path, session);
+      stream.once('close', this.sockets.admit(connection.socket, kind, caller));
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
-      this.onAnswered?.(path, { caller: NOBODY, peer }, code);
+      this.onAnswered?.(path, { caller, peer }, code);
       refuseStream(stream, error);
       return;
     }
@@ -313,6 +317,16 @@ export class Inbound {
       if (error === null) connection.sentAfterMs = nowMs;
     });
   }
+}
+
+/** Without an `encoding`, it is the method that is unsupported. */
+function refuseUnsupported(stream: ServerHttp2Stream, path: string, encoding: string | undefined): void {
+  const error =
+    encoding === undefined
+      ? new FlotillaError('FOREIGN_NODE', `${path}: this node does not support this call; check its Flotilla version`)
+      : invalidArgument(`grpc-encoding: ${encoding} is not supported; use identity, gzip or deflate`);
+  const accepted = { 'grpc-accept-encoding': 'identity,deflate,gzip' };
+  refuseStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
 }
 
 function tooManyCalls(who: string): FlotillaError {

@@ -10,9 +10,11 @@ import { HealthImplementation } from 'grpc-health-check';
 import { assert, type Caller, type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
 import { filesOfDescriptorSet, requestSchemas } from '../wire/index.js';
 import { SERVER_OPTIONS } from './connections.js';
+import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
 import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.js';
 import { Inbound } from './inbound.js';
 import { packageFile } from './package-file.js';
+import type { PortConnections } from './port-connections.js';
 import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
 import {
   type Credentials,
@@ -33,11 +35,19 @@ import {
 
 export { ResponseSender, UnsentResponses } from './flow-control.js';
 export { packageFile } from './package-file.js';
+export { budgetExhausted, ConnectionShare, PortConnections } from './port-connections.js';
 export { ServerCertificates } from './server-certificates.js';
 export { limitHandshakes, whenExpired } from './server-security.js';
-export { type Credentials, type OnAnswered, type OnConnected, type ServerSecurity, UNPROTECTED };
+export {
+  type ConnectionBudgetOptions,
+  type Credentials,
+  type OnAnswered,
+  type OnConnected,
+  type ServerSecurity,
+  UNPROTECTED,
+};
 
-export interface RpcServerOptions {
+export interface RpcServerOptions extends ConnectionBudgetOptions {
   /** The cluster that the node belongs to, once there is one: a call that is meant for another is refused. */
   readonly clusterId?: () => string | undefined;
   /** Absent: connections are plain, and every caller may do everything. */
@@ -125,8 +135,14 @@ export class RpcServer {
     assert(this.listener === undefined, 'a server listens once');
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     for (const http2Server of http2ServersOf(this.server)) this.inbound.standBefore(http2Server);
-    this.listener = new Listener(this.options.security, (socket) => injector.injectConnection(socket));
+    this.listener = new Listener(this.options.security, this.inbound.sockets.port, (socket) =>
+      injector.injectConnection(socket),
+    );
     return await this.listener.listen(host, port);
+  }
+
+  get shares(): GrpcConnections['shares'] {
+    return this.inbound.sockets.shares;
   }
 
   /** Called when credentials were revoked: ends the lasting calls of those who had no others. */
@@ -178,11 +194,17 @@ class Listener {
   private readonly servers: NetServer[] = [];
   private readonly sockets = new Set<Socket>();
   private readonly security: ServerSecurity | undefined;
+  private readonly connections: PortConnections;
   private readonly onConnection: (socket: Socket) => void;
   private ended: Promise<unknown> = Promise.resolve();
 
-  constructor(security: ServerSecurity | undefined, onConnection: (socket: Socket) => void) {
+  constructor(
+    security: ServerSecurity | undefined,
+    connections: PortConnections,
+    onConnection: (socket: Socket) => void,
+  ) {
     this.security = security;
+    this.connections = connections;
     this.onConnection = onConnection;
   }
 
@@ -234,8 +256,11 @@ class Listener {
 
   private async bind(address: string, port: number): Promise<number> {
     const server = listenerOf(this.security, (socket) => this.accept(socket));
+    this.connections.watch(server);
     server.listen(port, address);
     await once(server, 'listening');
+    // A failed accept affects only that connection, but an unhandled error would end the process.
+    server.on('error', () => undefined);
     this.servers.push(server);
     const bound = present(server.address(), 'a listening socket has an address');
     return typeof bound === 'string' ? port : bound.port;

@@ -15,7 +15,9 @@ export {
   type Disk,
   type DiskDatabase,
   type DiskFile,
+  descriptorUsage,
   diskSpaceOf,
+  processBudget,
   SpaceGuard,
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';

@@ -1,5 +1,5 @@
 import { collectDefaultMetrics, Registry } from 'prom-client';
-import { ACTIONS, ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
+import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
 import { deprecatedMetrics } from './compat/deprecated-metrics.js';
@@ -56,6 +56,7 @@ export function createMetrics() {
     ...storageMetrics(instruments),
     ...indexMetrics(instruments),
     ...peerMetrics(instruments),
+    ...budgetMetrics(instruments),
     consumerGroups: consumerGroupMetrics(instruments),
     ...processGauges,
     ...deprecatedMetrics(instruments),
@@ -262,6 +263,19 @@ function peerMetrics({ counter, counterBy, gaugeByPeer, stateByPeer }: Instrumen
       'Raft messages received.',
       'type',
       MESSAGE_TYPES,
+    ),
+  };
+}
+
+function budgetMetrics({ counterBy, gaugeBy }: Instruments) {
+  return {
+    budgetUsed: gaugeBy('flotilla_budget_used', 'Current use of the budget.', 'budget', BUDGET_NAMES),
+    budgetLimit: gaugeBy('flotilla_budget_limit', 'Current size of the budget.', 'budget', BUDGET_NAMES),
+    budgetRefusals: counterBy(
+      'flotilla_budget_refusals_total',
+      'Requests rejected because the budget was full.',
+      'budget',
+      BUDGET_NAMES,
     ),
   };
 }

@@ -4,6 +4,7 @@ import { ConnectionLimit } from '../../src/base/index.js';
 
 class Connection {
   gone = false;
+  hasSpoken = false;
 
   destroy(): void {
     this.gone = true;
@@ -42,4 +43,15 @@ test('what was closed gives its place back, and is not idle again when its last 
   limit.closed(first);
   limit.rested(first);
   assert.deepEqual(gone([first, ...opened(limit, 2)]), [false, true, false]);
+});
+
+test('a flood of silent connections displaces neither a handshake nor an idle client', () => {
+  const limit = new ConnectionLimit<Connection>(6);
+  const [client, greeting] = opened(limit, 2);
+  assert.ok(client !== undefined && greeting !== undefined);
+  limit.busy(client);
+  limit.rested(client);
+  greeting.hasSpoken = true;
+  assert.equal(opened(limit, 100).filter((each) => !each.gone).length, 4);
+  assert.deepEqual(gone([client, greeting]), [false, false]);
 });

@@ -107,7 +107,7 @@ describe('HTTP API', () => {
     const url = await serve({ readInto, append: async () => RECEIPT }, account);
     const enough = new AbortController();
     const asked = { headers: { authorization: 'flood' }, signal: enough.signal };
-    const flood = Array.from({ length: LIMITS.httpCallsPerPrincipal }, () => fetch(url, asked).catch(() => undefined));
+    const flood = Array.from({ length: 0.75 * LIMITS.httpCalls }, () => fetch(url, asked).catch(() => undefined));
     await until('all of them are under way', () => reads === flood.length);
     assert.equal((await fetch(url, asked)).status, 429);
     assert.equal((await post(url, '{"namespace":"/a"}', { authorization: 'shop' })).status, 201);

@@ -114,6 +114,7 @@ describe('metrics', () => {
       );
       assert.deepEqual([...labels].sort(), [
         'action',
+        'budget',
         'code',
         'group',
         'le',

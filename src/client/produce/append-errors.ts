@@ -13,3 +13,11 @@ export function unknownOutcome({ number }: Batch, isNamed: boolean, why: string,
     : 'the events may have been appended, or may still be';
   return new FlotillaError('OUTCOME_UNKNOWN', `${what}: ${why}`, { cause });
 }
+
+/** For a call that is not sent because it has too little time left. `last` is the failure that delayed it, if any. */
+export function tooLateToSend(last: FlotillaError | undefined): FlotillaError {
+  const why = last === undefined ? 'events are produced faster than the cluster commits them' : last.message;
+  const code = last === undefined ? 'TOO_MANY_REQUESTS' : last.retryable ? last.code : 'UNREACHABLE';
+  const message = `not appended: too little of the timeout was left to send the events: ${why}`;
+  return new FlotillaError(code, message, { cause: last, leader: last?.leader });
+}

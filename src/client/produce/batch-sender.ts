@@ -4,7 +4,7 @@ import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { AnswerWatch } from './answer-watch.js';
-import { STOPPED, stoppedUnsent, unknownOutcome } from './append-errors.js';
+import { STOPPED, stoppedUnsent, tooLateToSend, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { LeaderNews } from './leader-news.js';
 import { LinkKeeper } from './link-keeper.js';
@@ -20,6 +20,7 @@ import {
   OUT_OF_TURN,
   UNKNOWN_PRODUCER,
 } from './refusals.js';
+import { SendPace } from './send-pace.js';
 import { SignalledCalls } from './signalled-calls.js';
 
 /**
@@ -38,7 +39,7 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly answers: AnswerWatch;
   private readonly news = new LeaderNews();
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
-  private window: number;
+  private readonly pace: SendPace;
   /**
    * Batches have lost their numbers: nothing is sent before those in flight are answered, or it would overtake them.
    */
@@ -55,7 +56,8 @@ export class BatchSender implements ProduceLinkEvents {
     this.context = context;
     this.pending = new PendingBatches({ callsPerBatch, onEmpty: () => this.emptied() });
     this.numbering = numberingOf(this.pending);
-    this.window = this.widestWindow;
+    const widest = this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
+    this.pace = new SendPace(widest, context.timeoutMs);
     this.keeper = new LinkKeeper({
       openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
       onReady: () => this.schedule(),
@@ -103,7 +105,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.keeper.succeeded({ wasSentBefore: batch.maybeProposed });
     this.news.acknowledged(link);
     this.lastError = undefined;
-    this.window = this.widestWindow;
+    this.pace.acknowledged(batch.sentMs, performance.now());
     this.numbering.settle(batch, receipt.incarnation);
     this.pending.drop(batch);
     try {
@@ -119,6 +121,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (LEADS_NO_MORE.has(error.code) && this.leavesLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
+    this.pace.refused(error, performance.now());
     const isOutOfTurn = OUT_OF_TURN.has(error.code) && this.numbering.hasEarlier(batch);
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
       this.lastError = error;
@@ -204,6 +207,9 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private pump(): void {
+    const nowMs = performance.now();
+    const lateMs = this.keeper.open === undefined ? 0 : nowMs + this.pace.marginMs(nowMs);
+    if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasGivenUp = true;
     if (this.hasGivenUp) this.dropAbandoned();
     if (this.keeper.draining) {
       if (this.pending.inFlightCount === 0) this.keeper.changeOver();
@@ -219,18 +225,14 @@ export class BatchSender implements ProduceLinkEvents {
       return;
     }
     while (!this.awaitsAnswers && this.pending.inFlightCount < this.windowLeft && link.endedWith === undefined) {
-      const batch = this.pending.sendNext(performance.now(), this.answerMs);
+      const batch = this.pending.sendNext(performance.now(), this.pace.answerMs);
       if (batch === undefined) return;
       link.send(batch, this.numbering.stamp(batch), this.answers.begin);
     }
   }
 
-  private get widestWindow(): number {
-    return this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
-  }
-
   private get windowLeft(): number {
-    return this.numbering.hasUnsettled ? 1 : this.window;
+    return this.numbering.hasUnsettled ? 1 : this.pace.window;
   }
 
   private connectingFailed(error: FlotillaError): void {
@@ -263,7 +265,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (only === undefined) this.rejectAll(error);
     else if (lost.length === 1) this.refused(only, error);
     else {
-      this.window = 1;
+      this.pace.isolate();
       this.lostAnswers(lost, error);
     }
   }
@@ -300,11 +302,6 @@ export class BatchSender implements ProduceLinkEvents {
     // One of the calls is to blame; alone, it gets its own answer.
     else this.pending.drop(batch, parts);
     return false;
-  }
-
-  /** The time that the last attempt of a call must have for its answer. */
-  private get answerMs(): number {
-    return Math.min(LIMITS.clientAnswerMs, this.context.timeoutMs / 4);
   }
 
   /** Their callers do not wait any longer. */

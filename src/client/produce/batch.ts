@@ -56,6 +56,8 @@ export class PendingCall {
 export class Batch {
   /** Of the attempt that has no answer yet; 0: none is under way. */
   requestId = 0;
+  /** When its latest attempt was sent, on the monotonic clock. */
+  sentMs = 0;
   /** What became of an attempt is unknown: the events may be in the stream. */
   maybeProposed = false;
   /** It gets one when it is sent, and keeps it while it may be in the stream under it. */

@@ -90,6 +90,7 @@ export class PendingBatches {
       }
       if (this.inFlight.size > 0 && (batch.lone || this.isLoneInFlight())) return undefined;
       batch.requestId = ++this.lastRequestId;
+      batch.sentMs = nowMs;
       this.inFlight.set(batch.requestId, batch);
       return batch;
     }
@@ -147,6 +148,23 @@ export class PendingBatches {
       this.waiting.shift();
     }
     return next === Number.POSITIVE_INFINITY ? undefined : next;
+  }
+
+  /** Rejects the calls that were certainly not proposed and expire by `byMs`. Returns whether a batch lost any. */
+  shed(byMs: number, error: () => FlotillaError): boolean {
+    let shared: FlotillaError | undefined;
+    const rejectIfLate = (call: PendingCall): boolean => {
+      if (call.deadlineMs > byMs) return false;
+      shared ??= error();
+      if (call.settle(shared)) this.settled(call);
+      return true;
+    };
+    for (const batch of this.batches)
+      if (isUnsent(batch) && !batch.maybeProposed) for (const call of batch.waitingCalls) rejectIfLate(call);
+    const hasBatchLost = shared !== undefined;
+    for (let call = this.waiting.peek(); call !== undefined && rejectIfLate(call); call = this.waiting.peek())
+      this.waiting.shift();
+    return hasBatchLost;
   }
 
   /** Settles one call before its time is up. Another call's batch stays what it was where it has to be sent again. */

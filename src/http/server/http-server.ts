@@ -9,12 +9,13 @@ import {
 } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { isIPv6, type Socket } from 'node:net';
-import { ConnectionLimit, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { Logger } from '../../raft-group/index.js';
 import { limitHandshakes, type ServerCertificates } from '../../rpc/server.js';
 import { apiRoutes } from '../routes/api-routes.js';
 import { type Answer, json, type Route } from '../routes/route.js';
 import { acceptSocket } from '../websocket/json-socket.js';
+import { type HttpConnectionOptions, HttpConnections } from './http-connections.js';
 import { type Api, RequestHandler } from './request-handler.js';
 import { RequestTurns } from './request-turns.js';
 
@@ -26,9 +27,7 @@ export interface Readiness {
   readonly warnings?: readonly string[];
 }
 
-export interface HttpServerOptions {
-  /** Connections at a time, in place of `LIMITS.httpConnections`. */
-  readonly connections?: number;
+export interface HttpServerOptions extends HttpConnectionOptions {
   /** Asked at each /readyz. */
   readonly readiness: () => Readiness;
   /** Asked at each /metrics. */
@@ -52,6 +51,7 @@ const CLOSE_GRACE_MS = 500;
 
 /** Health and metrics, and the API below /v1. */
 export class HttpServer {
+  readonly shares: HttpConnections['shares'];
   private readonly server: Server;
   private readonly logger: Logger;
   private readonly handler: RequestHandler;
@@ -60,7 +60,9 @@ export class HttpServer {
     const { certificates, api, origins = [], logger } = options;
     this.logger = logger;
     const routes = [...healthRoutes(options), ...(api === undefined ? [] : apiRoutes(api.service))];
-    const handler = new RequestHandler({ routes, api, origins, logger });
+    const connections = new HttpConnections(options);
+    this.shares = connections.shares;
+    const handler = new RequestHandler({ routes, api, origins, logger, connections });
     this.handler = handler;
     const turns = new RequestTurns();
     this.server = boundedServer(certificates, (request, response) => {
@@ -68,7 +70,7 @@ export class HttpServer {
       turns.request(request, response, () => void handler.handle(request, response, sentAfterMs));
     });
     const connection = certificates === undefined ? 'connection' : 'secureConnection';
-    boundConnections(this.server, connection, options.connections ?? LIMITS.httpConnections);
+    connections.port.watch(this.server);
     this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
       // Node.js hears no errors of it any more, and one that nobody hears ends the process. Its end tells enough.
       socket.on('error', () => undefined);
@@ -169,20 +171,6 @@ function secureServer(certificates: ServerCertificates, options: ServerOptions, 
   certificates.follow(server);
   limitHandshakes(server);
   return server;
-}
-
-/** Node itself would turn a newcomer away, and with it probes, which send their request at once. */
-function boundConnections(server: Server, event: 'connection' | 'secureConnection', most: number): void {
-  const limit = new ConnectionLimit<Socket>(most);
-  server.on(event, (socket: Socket) => {
-    socket.once('close', () => limit.closed(socket));
-    limit.opened(socket);
-  });
-  server.on('request', ({ socket }: IncomingMessage, response: ServerResponse) => {
-    limit.busy(socket);
-    response.once('close', () => limit.rested(socket));
-  });
-  server.on('upgrade', ({ socket }: IncomingMessage) => limit.busy(socket));
 }
 
 function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptions): Route[] {

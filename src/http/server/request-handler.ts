@@ -19,6 +19,7 @@ import { type Request, type Route, Router, type Upgrade } from '../routes/route.
 import { credentialIn } from '../websocket/json-socket.js';
 import { BodyMemory } from './body-memory.js';
 import { checkHeaders } from './headers.js';
+import type { HttpConnections, RequestKind } from './http-connections.js';
 import { Origins } from './origins.js';
 import { isRefusal, type Problem, problemOf } from './problem.js';
 import { Reply } from './reply.js';
@@ -48,6 +49,7 @@ export interface RequestHandlerOptions {
   /** See {@link Origins}. */
   readonly origins: readonly string[];
   readonly logger: Logger;
+  readonly connections: HttpConnections;
 }
 
 /** One that is under way. */
@@ -55,8 +57,7 @@ interface Call {
   readonly reply: Reply;
   readonly route: Route;
   readonly socket: Socket;
-  /** It may last for days, and takes little. */
-  readonly isEventStream: boolean;
+  readonly kind: RequestKind;
   authorization: string | undefined;
   caller: Caller;
   cancelExpiry: () => void;
@@ -136,7 +137,10 @@ export class RequestHandler {
     const body = new RequestBody({ request, response, signal, memory: this.memory, turns: this.turns });
     const address = socket.remoteAddress ?? '';
     const parts = { headers, address, body, signal, sentAfterMs, ...decoded };
-    if (route.operation === undefined) await this.run(route, { ...parts, caller: NOBODY, upgrade: undefined }, reply);
+    if (route.operation === undefined)
+      await this.options.connections.probe(socket, () =>
+        this.run(route, { ...parts, caller: NOBODY, upgrade: undefined }, reply),
+      );
     else await this.call({ route, reply, parts, socket, accept });
     body.close();
   }
@@ -149,7 +153,7 @@ export class RequestHandler {
       route,
       reply,
       socket,
-      isEventStream: acceptsEventStream(parts.headers) && route.method === 'GET',
+      kind: accept === undefined ? kindOf(route, parts.headers) : 'websockets',
       authorization: undefined,
       caller: NOBODY,
       cancelExpiry: () => undefined,
@@ -161,17 +165,20 @@ export class RequestHandler {
     const authenticate = (credential: string): Caller => this.admitLater(call, credential);
     const upgrade = accept && { accept: () => accept(this.unsent), address, authenticate, onAnswered };
     let code: ErrorCode | 'OK';
+    let release: (() => void) | undefined;
     this.calls.add(call);
     try {
       if (!this.origins.hasHost(parts.headers.host)) requireOwnName(parts.headers.host, socket);
       if (accept !== undefined) this.origins.requireForSocket(parts.headers);
       const caller = this.admit(call, authorizationIn(parts.headers));
+      release = this.options.connections.admit(socket, call.kind);
       parts.body.principal = caller.principal;
       code = await this.run(route, { ...parts, caller, upgrade }, reply);
     } catch (error) {
       code = this.fail(error, reply);
     }
     call.cancelExpiry();
+    release?.();
     this.calls.delete(call);
     onAnswered(route.operation?.call ?? route.path, code);
   }
@@ -247,25 +254,18 @@ export class RequestHandler {
     }
   }
 
-  private requireCapacity({ caller, isEventStream, socket }: Call): void {
+  /** Keeps one caller from taking all connections of a kind. */
+  private requireCapacity({ caller, kind, socket }: Call): void {
     const { account, principal } = caller;
-    const [inAll, ofOne] = isEventStream
-      ? [LIMITS.httpEventStreams, LIMITS.httpEventStreamsPerPrincipal]
-      : [LIMITS.httpCalls, LIMITS.httpCallsPerPrincipal];
-    const most = caller === NOBODY ? LIMITS.callsOfNobody : account && ofOne;
-    const alike = [...this.calls].filter((call) => call.isEventStream === isEventStream);
-    const own = alike.filter((call) => call.caller.principal === principal);
+    if (caller !== NOBODY && account === undefined) return;
+    const share = this.options.connections.shares[kind].limitFor(caller);
+    const most = caller === NOBODY ? Math.min(share, LIMITS.callsOfNobody) : share;
+    const own = [...this.calls].filter((call) => call.kind === kind && call.caller.principal === principal);
     const ofAddress = caller === NOBODY ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
-    if ((most !== undefined && own.length > most) || ofAddress.length > LIMITS.callsOfNobodyPerAddress)
-      throw new FlotillaError(
-        'TOO_MANY_REQUESTS',
-        `${principal} has too many HTTP requests in flight; use another node`,
-      );
-    if (alike.length <= inAll) return;
+    if (own.length <= most && ofAddress.length <= LIMITS.callsOfNobodyPerAddress) return;
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
-      `this node has reached its limit of ${inAll} concurrent HTTP requests of this kind; ` +
-        'try again, or use another node or gRPC',
+      `${principal} has too many HTTP requests in flight (its share of ${kind}); use another node`,
     );
   }
 
@@ -283,6 +283,10 @@ export class RequestHandler {
     });
     return code;
   }
+}
+
+function kindOf({ method }: Route, headers: Request['headers']): RequestKind {
+  return method === 'GET' && acceptsEventStream(headers) ? 'sse_connections' : 'http_requests';
 }
 
 const FAILURE: Problem = {

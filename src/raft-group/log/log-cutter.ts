@@ -1,13 +1,15 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { GroupParts } from '../group-parts.js';
+import type { Timer } from '../ports.js';
 
 /** Gives up the front of the log, as far as it is not needed. */
 export class LogCutter {
   private readonly parts: Pick<
     GroupParts,
-    'group' | 'core' | 'log' | 'stored' | 'storage' | 'inbox' | 'observer' | 'state'
+    'group' | 'core' | 'log' | 'stored' | 'storage' | 'inbox' | 'observer' | 'state' | 'clock'
   >;
   private isCutting = false;
+  private reclaimTimer: Timer | undefined;
   /** What the log could be cut by when that was looked at last. */
   private seen = { expendableIndex: -1, checkpointIndex: -1 };
 
@@ -24,16 +26,36 @@ export class LogCutter {
     if (!isNews || this.isCutting) return;
     this.seen = { expendableIndex, checkpointIndex };
     void this.cutWhatMay();
+    this.planReclaim();
+  }
+
+  stop(): void {
+    this.reclaimTimer?.cancel();
+  }
+
+  /** Expired records may remain in the first segment. The delay lets a busy stream delete that segment as a whole. */
+  private planReclaim(): void {
+    const { group, core, state, stored, clock, inbox } = this.parts;
+    // The cluster's log has no retention: each of its records is expendable as soon as it is applied.
+    if (group === 0 || !inbox.isOpen || this.reclaimTimer !== undefined) return;
+    if (state.machine.expendableIndex <= core.beginIndex || stored.storedBytes < LIMITS.reclaimedBytesMin) return;
+    this.reclaimTimer = clock.after(LIMITS.reclaimDelayMs, () => {
+      this.reclaimTimer = undefined;
+      if (this.isCutting) this.planReclaim();
+      // The turn picks up any expiry that happened meanwhile.
+      else void this.cutWhatMay(state.machine.expendableIndex).then(() => inbox.post());
+    });
   }
 
   /**
    * Never rejects. What a segment builds on is read before the ones below it go: there would be nothing left to make it
    * from.
    */
-  private async cutWhatMay(): Promise<void> {
+  private async cutWhatMay(wantedCutPoint?: LogIndex): Promise<void> {
     const { core, log, stored, group, storage, observer, inbox } = this.parts;
     this.isCutting = true;
     try {
+      if (wantedCutPoint !== undefined) await stored.addCutPoint?.(wantedCutPoint);
       for (let through = this.cutPoint(); through > core.beginIndex; through = this.cutPoint()) {
         const { before } = await stored.checkpointAt(through);
         if (!inbox.isOpen) break;

@@ -1,29 +1,47 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import { Semaphore } from '../../raft-group/index.js';
 
 const WINDOW_MS = 60_000;
 
-/** Bounds how many passwords can be tried from one address. */
+/** Limits the wrong passwords that one address can try. */
 export class LogInLimit {
-  /** Log-ins of this minute that have failed or are under way, by address. */
-  private readonly tries = new Map<string, number>();
+  /** Failed logins in the current minute, by network. */
+  private readonly failures = new Map<string, number>();
+  /** Logins from a network run one at a time, so that concurrent guesses cannot exceed the limit. */
+  private readonly queues = new Map<string, { readonly turn: Semaphore; length: number }>();
   private sinceMs = Number.NEGATIVE_INFINITY;
 
-  /** To be called before a password is looked at; what it returns, once that was right. Throws TOO_MANY_REQUESTS. */
-  begin(address: string): () => void {
+  /** Runs a password check in its turn and returns its result. Rejects with TOO_MANY_REQUESTS. */
+  async attempt(address: string, isRight: () => Promise<boolean>): Promise<boolean> {
+    const network = networkOf(address);
+    const queue = this.queues.get(network) ?? { turn: new Semaphore(1), length: 0 };
+    if (queue.length >= LIMITS.callsOfNobody)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many concurrent logins from this address; try again');
+    this.queues.set(network, queue);
+    queue.length++;
+    try {
+      return await queue.turn.run(async () => {
+        this.requireAttemptLeft(network);
+        if (await isRight()) return true;
+        this.failures.set(network, (this.failures.get(network) ?? 0) + 1);
+        return false;
+      });
+    } finally {
+      if (--queue.length === 0) this.queues.delete(network);
+    }
+  }
+
+  private requireAttemptLeft(network: string): void {
     const nowMs = performance.now();
-    // Whoever has so many addresses is held back by what a node can hash in a minute.
-    if (nowMs - this.sinceMs >= WINDOW_MS || this.tries.size >= LIMITS.logInAddresses) {
-      this.tries.clear();
+    // A caller with this many addresses is limited by the speed of hashing instead.
+    if (nowMs - this.sinceMs >= WINDOW_MS || this.failures.size >= LIMITS.logInAddresses) {
+      this.failures.clear();
       this.sinceMs = nowMs;
     }
-    const network = networkOf(address);
-    const tries = this.tries.get(network) ?? 0;
-    if (tries >= LIMITS.failedLogIns)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many failed logins from this address; wait a minute', {
-        retryAfterMs: Math.ceil(this.sinceMs + WINDOW_MS - nowMs),
-      });
-    this.tries.set(network, tries + 1);
-    return () => this.tries.set(network, Math.max(0, (this.tries.get(network) ?? 0) - 1));
+    if ((this.failures.get(network) ?? 0) < LIMITS.failedLogIns) return;
+    throw new FlotillaError('TOO_MANY_REQUESTS', 'too many failed logins from this address; wait a minute', {
+      retryAfterMs: Math.ceil(this.sinceMs + WINDOW_MS - nowMs),
+    });
   }
 }
 

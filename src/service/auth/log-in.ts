@@ -21,12 +21,10 @@ export class LogIn {
    */
   async check(name: string, password: string, address: string): Promise<User> {
     const user = accountNamed((await this.accounts()).users, name);
-    const succeeded = this.limit.begin(address);
     // No password is so long, and a very long text would take long.
     const tried = password.slice(0, LIMITS.passwordLength + 1);
-    const isRight = await this.passwords.matches(tried, user?.passwordHash);
+    const isRight = await this.limit.attempt(address, () => this.passwords.matches(tried, user?.passwordHash));
     if (user === undefined || !isRight) throw wrongPassword();
-    succeeded();
     return user;
   }
 }

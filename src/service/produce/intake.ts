@@ -16,6 +16,7 @@ import type { Metrics } from '../../telemetry/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
 import { namespacesFor, requireWithin } from '../auth/authorize.js';
 import { requireIncarnation } from '../streams/streams.js';
+import { AppendWindow } from './append-window.js';
 
 /** The events of a batch, in the form in which they came in. */
 export type BatchContent =
@@ -103,6 +104,7 @@ interface Stoppable {
 
 /** What a node takes in of its producers: nothing new once it stops, and it ends when all that was is answered. */
 export class Intake {
+  readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
   private readonly limits: EventLimits;
   private readonly metrics: Metrics;
   /** Calls that may have something in the log and not yet answered. */
@@ -129,6 +131,13 @@ export class Intake {
     // Another node that took the batch in has looked it up there.
     if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
     return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
+  }
+
+  /** Appends a batch here. One that another node has forwarded keeps that node's id, and is not forwarded again. */
+  propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
+    const { body } = batch;
+    const proposal = via === undefined ? stream.submit(body, batch) : stream.proposeFor(via, body, batch);
+    return this.window.track(stream, body.body.byteLength, proposal);
   }
 
   /** Checks events that are not to be stored, and whether the caller may append them. */

@@ -1,5 +1,4 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
-import type { Proposed } from '../../machine/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { authorize } from '../auth/authorize.js';
@@ -23,11 +22,6 @@ export interface ProduceSessionOptions {
 
 /** A producer's call goes on after a batch was refused. */
 export type OnBatchFailed = (caller: Caller, failure: FlotillaError) => void;
-
-/** Appends a batch here. One that another node has passed on bears that one's id, and goes no further. */
-export function proposed({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
-  return via === undefined ? stream.submit(batch.body, batch) : stream.proposeFor(via, batch.body, batch);
-}
 
 /** The route of batches that are passed on. */
 const ELSEWHERE = 'elsewhere';
@@ -107,6 +101,7 @@ export class ProduceSession {
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
       if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
+      this.options.intake.window.requireRoom(stream);
       countEvents(this.options.caller, batch.content);
       void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
     } catch (error) {
@@ -179,7 +174,7 @@ export class ProduceSession {
     this.openBytes += body.body.byteLength;
     this.owed.begin();
     try {
-      const place = await proposed(this.options.caller, stream, batch);
+      const place = await this.options.intake.propose(this.options.caller, stream, batch);
       const receipt = await this.options.intake.receiptFor(stream, body, place);
       await this.send({ kind: 'receipt', requestId, receipt });
     } catch (error) {

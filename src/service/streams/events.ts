@@ -18,7 +18,7 @@ import {
 } from '../produce/intake.js';
 import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
-import { type OnBatchFailed, ProduceSession, proposed } from '../produce/produce-session.js';
+import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
 import { findChannel } from '../read/channels.js';
 import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
 import {
@@ -205,9 +205,10 @@ export class EventUseCases {
   private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
     const { streams, intake } = this.options;
     const stream = await findStream(streams, batch.stream);
+    intake.window.requireRoom(stream);
     const taken = intake.take(caller, batch, stream);
     try {
-      return await intake.receiptFor(stream, taken.body, await proposed(caller, stream, taken));
+      return await intake.receiptFor(stream, taken.body, await intake.propose(caller, stream, taken));
     } catch (error) {
       throw withLeader(error, streams, stream);
     }

@@ -1,7 +1,8 @@
 import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore } from '../../raft-group/index.js';
+import { Semaphore, systemClock } from '../../raft-group/index.js';
+import { lacksDescriptors, retrying } from './budgeted-disk.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
 
 /*
@@ -225,7 +226,7 @@ export class BallastFile {
       await this.grow(taken);
       return taken;
     } catch (error) {
-      if (isDiskFull(error)) return 0;
+      if (isDiskFull(error) || lacksDescriptors(error)) return 0;
       throw error;
     }
   }
@@ -294,7 +295,7 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
       return new BallastedDatabase(await disk.createDatabase(path, options), ballast);
     },
     async openDatabase(path, options) {
-      const logBytes = (await logSizesIn(path)).reduce((sum, size) => sum + size, 0);
+      const logBytes = (await retrying(systemClock, () => logSizesIn(path))).reduce((sum, size) => sum + size, 0);
       const open = (): Promise<DiskDatabase> =>
         ballast.lend(bytesToOpen(logBytes), () => disk.openDatabase(path, options));
       return new BallastedDatabase(await (logBytes > LIMITS.smallLogBytes ? recovering.run(open) : open()), ballast);

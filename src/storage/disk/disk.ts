@@ -1,3 +1,5 @@
+import type { HandlePool } from './handle-pool.js';
+
 /**
  * What the log, the hard state and the marker need of a disk. The server's is
  * `nodeDisk`; the simulator has another, which loses and damages what
@@ -35,6 +37,16 @@ export interface Disk {
   openReader?(path: string): Promise<DatabaseReader | undefined>;
   /** The paths are those of the host, so other threads can open them. */
   readonly isOfHost?: boolean;
+  /** Without a budget, replicas keep their files open. */
+  readonly budget?: DiskBudget;
+}
+
+/** Limits the files that all users of a disk keep open. */
+export interface DiskBudget {
+  readonly databases: HandlePool;
+  /** One slot covers a replica's hard state and marker. Take it before a slot for a database. */
+  readonly replicaFiles: HandlePool;
+  readonly indexFiles: number;
 }
 
 export type FileSystem = Omit<Disk, 'createDatabase' | 'openDatabase' | 'databaseIsEmpty'>;
@@ -72,6 +84,8 @@ export interface DatabaseOptions {
    * DATA_LOSS and changes no file. Omit it only for a disposable copy.
    */
   readonly required?: IndexRange;
+  /** Allows merging small tables on opening, which needs disk space for a copy of them. */
+  readonly mayMerge?: boolean;
 }
 
 /** Both ends are inclusive. The range is empty if `last` is below `first`. */

@@ -1,4 +1,4 @@
-import { assert, FlotillaError } from '../../base/index.js';
+import { assert, FlotillaError, present } from '../../base/index.js';
 import type { Disk, DiskFile } from './disk.js';
 import { decodeChecked, encodeChecked, requireKnownFormat } from './durable-files.js';
 import { decodeLegacySlot } from './legacy-slot.js';
@@ -22,7 +22,8 @@ interface Slot<Content> {
  * Slots are checked lines at bytes 0 and 4096, so that they never share a sector.
  */
 export class TwoSlotFile<Content> {
-  private readonly file: DiskFile;
+  private readonly openFile: () => Promise<DiskFile>;
+  private opened: DiskFile | undefined;
   private sequence: number;
   /** The slot that is on disk. It is not written again before the other one is, so a crash finds it whole. */
   private durable: SlotNumber;
@@ -31,8 +32,8 @@ export class TwoSlotFile<Content> {
   /** Whether both slots held the same when the file was opened. */
   readonly agreed: boolean;
 
-  private constructor(file: DiskFile, newest: SlotNumber, slot: Slot<Content>, agreed: boolean) {
-    this.file = file;
+  private constructor(openFile: () => Promise<DiskFile>, newest: SlotNumber, slot: Slot<Content>, agreed: boolean) {
+    this.openFile = openFile;
     this.durable = newest;
     this.sequence = slot.sequence;
     this.content = slot.content;
@@ -54,14 +55,19 @@ export class TwoSlotFile<Content> {
    * valid.
    */
   static async open<Content>(disk: Disk, path: string): Promise<TwoSlotFile<Content>> {
-    const file = await disk.openFile(path);
-    if (file === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+    const openFile = async (): Promise<DiskFile> => {
+      const found = await disk.openFile(path);
+      if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+      return found;
+    };
+    const file = await openFile();
     try {
       const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
       if (newest === undefined)
         throw new FlotillaError('DATA_LOSS', `${path} is corrupt: neither of its two slots is valid`);
-      const slots = new TwoSlotFile(file, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
+      const slots = new TwoSlotFile(openFile, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
+      slots.opened = file;
       // The newest slot is on disk before the other one is touched, unless its fsync had failed: Linux takes such
       // pages for clean (Rebello et al., "Can Applications Recover from fsync Failures?"). So it is written again.
       await file.sync();
@@ -123,7 +129,18 @@ export class TwoSlotFile<Content> {
   }
 
   async close(): Promise<void> {
-    await this.file.close();
+    const { opened } = this;
+    this.opened = undefined;
+    await opened?.close();
+  }
+
+  /** Allows writing again after {@link close}. The content in memory still applies, so nothing is read. */
+  async reopen(): Promise<void> {
+    this.opened ??= await this.openFile();
+  }
+
+  private get file(): DiskFile {
+    return present(this.opened, 'the file is open');
   }
 
   private writeOther(): void {

@@ -50,6 +50,8 @@ export class StoredIndexFolder implements IndexFolder {
 
   private async readInPool(path: string, position: number, bytes: number): Promise<Uint8Array> {
     const content = await this.settings.openFiles.read(path, position, bytes).catch((cause) => failRead(path, cause));
+    // The read may have waited, and opened the file after the folder was closed.
+    if (this.isClosed) this.settings.openFiles.close(path);
     if (content?.byteLength === bytes) return content;
     throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`);
   }

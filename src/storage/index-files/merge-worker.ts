@@ -7,7 +7,9 @@ import { OpenFiles } from './open-files.js';
 
 const { directory, job } = workerData as MergeRequest;
 // The main thread has checked the disk space and chosen the runs.
-const settings = { disk: nodeFiles, openFiles: new OpenFiles(nodeFiles), segmentBytes: 0, hasSpaceFor: () => true };
+/** These descriptors come out of the process's reserve. */
+const openFiles = new OpenFiles(nodeFiles, 12);
+const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
 const folder = new StoredIndexFolder(directory, settings);
 let outcome: MergeOutcome = null;
 try {

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../base/index.js';
+import { Semaphore } from '../../raft-group/index.js';
 import type { Disk, DiskFile } from '../disk/index.js';
 
 interface OpenFile {
@@ -14,9 +15,14 @@ export class OpenFiles {
   private readonly disk: Pick<Disk, 'openFile'>;
   private readonly limit: number;
   private readonly files = new Map<string, OpenFile>();
+  /** An evicted file stays open until its reads end, so this also limits the excess over `limit`. */
+  private readonly reads = new Semaphore(8);
   private uses = 0;
 
-  constructor(disk: Pick<Disk, 'openFile'>, limit: number = LIMITS.indexOpenFiles) {
+  constructor(
+    disk: Pick<Disk, 'openFile' | 'budget'>,
+    limit: number = disk.budget?.indexFiles ?? LIMITS.indexOpenFiles,
+  ) {
     this.disk = disk;
     this.limit = limit;
   }
@@ -33,7 +39,11 @@ export class OpenFiles {
   }
 
   /** Returns undefined if the file does not exist, and fewer bytes if it is too short. */
-  async read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
+  read(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
+    return this.reads.run(() => this.readNow(path, position, bytes));
+  }
+
+  private async readNow(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
     const entry = this.files.get(path) ?? this.open(path);
     entry.lastUse = ++this.uses;
     entry.readers++;

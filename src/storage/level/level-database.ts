@@ -1,12 +1,16 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { Semaphore } from '../../raft-group/index.js';
 import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn, pooledReads } from '../disk/index.js';
-import { liveTables } from './manifest.js';
+import { type LiveTable, liveTables } from './manifest.js';
 import { requireLosslessRecovery } from './recovery-check.js';
 import { type Hole, inspect, without } from './table-check.js';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
+
+/** LevelDB has one background thread. Further merges would only occupy libuv's threads while they wait for it. */
+const merges = new Semaphore(2);
 
 export function createLevelDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase> {
   return openLevel(path, options, { createIfMissing: true, errorIfExists: true });
@@ -17,8 +21,21 @@ export async function openLevelDatabase(path: string, options: DatabaseOptions):
   const tables = await liveTables(path);
   if (options.required !== undefined) await requireLosslessRecovery(path, tables, options.required);
   const { holes, writeBufferBytes } = await inspect(path, tables, options.writeBufferBytes);
-  return openLevel(path, { writeBufferBytes }, { createIfMissing: false, errorIfExists: false }, holes);
+  const existing = { createIfMissing: false, errorIfExists: false };
+  const database = await openLevel(path, { writeBufferBytes }, existing, holes);
+  const small = tables.filter(({ bytes }) => bytes < SMALL_TABLE_BYTES);
+  try {
+    if (options.mayMerge === true && holes.length === 0 && small.length >= SMALL_TABLES) await database.merge(small);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+  return database;
 }
+
+/** Each reopening after a write adds a table. Once there are this many small ones, they are merged. */
+const SMALL_TABLES = 8;
+const SMALL_TABLE_BYTES = 1024 * 1024;
 
 /** A LevelDB that was written to has a table or a byte of write-ahead log. */
 export async function levelDatabaseIsEmpty(path: string): Promise<boolean> {
@@ -135,6 +152,23 @@ class LevelDatabase implements DiskDatabase {
     return this.level.compactRange(NO_KEY, NO_KEY);
   }
 
+  /**
+   * LevelDB merges only tables that overlap, and those of a log do not. Rewriting the first and last key unchanged
+   * creates a table that overlaps all of them. No other write may be in progress.
+   */
+  async merge(tables: readonly LiveTable[]): Promise<void> {
+    const from = keyOf(Math.min(...tables.map(({ first }) => first)));
+    const to = keyOf(Math.max(...tables.map(({ last }) => last)));
+    const batch = this.level.batch();
+    for (const key of [from, to]) {
+      const value = await this.level.get(key);
+      if (value === undefined) batch.del(key);
+      else batch.put(key, value);
+    }
+    await batch.write({ sync: true });
+    await merges.run(() => this.level.compactRange(from, to));
+  }
+
   close(): Promise<void> {
     return this.level.close();
   }
@@ -145,7 +179,7 @@ async function openLevel(
   { writeBufferBytes }: DatabaseOptions,
   creation: { createIfMissing: boolean; errorIfExists: boolean },
   holes: readonly Hole[] = [],
-): Promise<DiskDatabase> {
+): Promise<LevelDatabase> {
   try {
     const level: Level = new ClassicLevel(path, {
       keyEncoding: 'view',

@@ -1,9 +1,8 @@
-import { type Disk, nodeFiles } from '../disk/index.js';
+import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '../disk/index.js';
 import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.js';
 import { openTableReader } from './table-reader.js';
 
-/** The node's file system, with LevelDB for databases. */
-export const nodeDisk: Disk = {
+const hostDisk: Disk = {
   ...nodeFiles,
   async createDatabase(path, options) {
     await nodeFiles.makeDirectory(path);
@@ -16,3 +15,6 @@ export const nodeDisk: Disk = {
   databaseIsEmpty: levelDatabaseIsEmpty,
   isOfHost: true,
 };
+
+/** The host's file system, with LevelDB for databases. All its users share the process's limit of open files. */
+export const nodeDisk: Disk = budgetedDisk(hostDisk, diskBudget(processBudget()));

@@ -128,7 +128,9 @@ export async function openGroup(
     const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
     const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...(deletedLog && { deletedLog }) };
     const indexFolder = new StoredIndexFolder(join(directory, 'index'), settings.indexFiles);
-    return new GroupStore({ recovered: all, hardState, marker, log, indexFolder }, settings);
+    const store = new GroupStore({ recovered: all, hardState, marker, log, indexFolder }, settings);
+    await store.enterPool();
+    return store;
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));
     throw error;

@@ -2,7 +2,7 @@ import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type Time
 import type { RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
 import { type Checkpoint, type LogPlace, type LogRecord, type LogTail, placeOf } from '../../wire/index.js';
-import type { TwoSlotFile } from '../disk/index.js';
+import { PooledHandle, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import type { HardStateFile } from './hard-state-file.js';
@@ -20,6 +20,9 @@ export class GroupStore implements StreamLog {
   readonly recovered: RecoveredGroup;
   private readonly hardState: HardStateFile;
   private readonly marker: MarkerFile<Marker>;
+  /** The hard state and the marker, which are open only while the replica is being written to. */
+  private readonly files: PooledHandle<void>;
+  private isIntact = true;
   readonly log: SegmentedLog;
   readonly indexFolder: StoredIndexFolder;
   private committed: LogIndex;
@@ -36,7 +39,7 @@ export class GroupStore implements StreamLog {
       log: SegmentedLog;
       indexFolder: StoredIndexFolder;
     },
-    settings: Pick<DatabaseSettings, 'clock' | 'onFailure'>,
+    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
@@ -45,6 +48,42 @@ export class GroupStore implements StreamLog {
     this.indexFolder = files.indexFolder;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
+    this.files = new PooledHandle({
+      pool: settings.disk.budget?.replicaFiles,
+      open: () => this.openFiles(),
+      close: () => this.closeFiles(),
+      onFailure: settings.onFailure,
+    });
+  }
+
+  /** Takes a slot of the budget for the hard state and the marker, and opens them if they are closed. */
+  enterPool(): Promise<void> {
+    return this.files.use(async () => undefined);
+  }
+
+  private async openFiles(): Promise<void> {
+    await this.hardState.reopen();
+    try {
+      await this.marker.reopen();
+    } catch (error) {
+      await this.hardState.close();
+      throw error;
+    }
+  }
+
+  private async closeFiles(): Promise<void> {
+    try {
+      if (this.isMarkerBehind) this.marker.note(this.markerAt(this.log.tail));
+      await this.marker.close(this.isIntact);
+    } finally {
+      await Promise.all([this.marker.close(), this.hardState.close()]);
+    }
+  }
+
+  private get isMarkerBehind(): boolean {
+    if (!this.isIntact || this.isHolding) return false;
+    const { commitIndex, lastSequence } = this.markerAt(this.log.tail);
+    return commitIndex !== this.marker.current.commitIndex || lastSequence !== this.marker.current.lastSequence;
   }
 
   /** What has to outlive this replica. */
@@ -69,7 +108,21 @@ export class GroupStore implements StreamLog {
    * 5. the marker, noted before the callers hear of it;
    * 6. the log's begin, in the marker before the segments below it go.
    */
-  async write({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): Promise<void> {
+  write(write: GroupWrite): Promise<void> {
+    return this.withFiles(() => this.writeInOrder(write));
+  }
+
+  private withFiles(write: () => Promise<void>): Promise<void> {
+    return this.files.use(() =>
+      write().catch((error: unknown) => {
+        this.isIntact = false;
+        throw error;
+      }),
+    );
+  }
+
+  private async writeInOrder(write: GroupWrite): Promise<void> {
+    const { snapshot, truncateAfter, records, hardState, cutThrough, checkpoints } = write;
     const truncated =
       truncateAfter !== undefined && truncateAfter < this.log.tail.index
         ? await this.lowerMarker(truncateAfter)
@@ -102,7 +155,7 @@ export class GroupStore implements StreamLog {
 
   /** Resolves when the log needs the journal no more. */
   async flush(): Promise<void> {
-    if (this.isHolding) await this.writeLog(undefined, []);
+    if (this.isHolding) await this.withFiles(() => this.writeLog(undefined, []));
   }
 
   private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
@@ -147,9 +200,14 @@ export class GroupStore implements StreamLog {
 
   private async cut(through: LogIndex): Promise<void> {
     assert(through <= this.committed, `record ${through} is not known to be committed and can't be given up`);
-    this.begin = through;
+    const staged = await this.log.stageRewrite(through);
+    this.begin = staged === undefined ? this.log.checkpoints.segmentStart(through) : through;
     await this.marker.writeBoth(this.markerAt(this.log.tail));
-    await this.log.cut(through);
+    await (staged === undefined ? this.log.cut(this.begin) : this.log.swap(staged, { isRewrite: true }));
+  }
+
+  addCutPoint(index: LogIndex): Promise<void> {
+    return this.log.addCutPoint(index);
   }
 
   read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
@@ -190,10 +248,13 @@ export class GroupStore implements StreamLog {
 
   /** `intact`: no write has failed, so what is noted last is true. */
   async close(intact: boolean): Promise<void> {
+    this.isIntact &&= intact;
     try {
-      await this.marker.close(intact && !this.isHolding ? this.markerAt(this.log.tail) : undefined);
+      // Closing the files updates the marker.
+      if (this.isMarkerBehind) await this.enterPool();
+      await this.files.close();
     } finally {
-      await Promise.all([this.hardState.close(), this.log.close(), this.indexFolder.close()]);
+      await Promise.all([this.log.close(), this.indexFolder.close()]);
     }
   }
 

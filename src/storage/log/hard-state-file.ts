@@ -71,6 +71,10 @@ export class HardStateFile {
     await this.slots.writeBoth({ boot: this.lastBoot, ...state });
   }
 
+  reopen(): Promise<void> {
+    return this.slots.reopen();
+  }
+
   async close(): Promise<void> {
     await this.slots.close();
   }

@@ -12,6 +12,8 @@ export class LogCheckpoints {
   private readonly read: GroupLog['read'];
   /** Every segment that begins up to here has its checkpoint. */
   private through = logIndex(0);
+  /** A cut point inside a segment. It is kept in memory until the log starts there or later. */
+  private inner: Checkpoint | undefined;
   private lastWrite: Promise<void> = Promise.resolve();
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
@@ -22,17 +24,46 @@ export class LogCheckpoints {
 
   /** See `GroupLog.cutPoint`. */
   cutPoint(index: LogIndex): LogIndex {
+    const start = this.segmentStart(index);
+    const inner = this.inner?.before.index ?? start;
+    return start < inner && inner <= index ? inner : start;
+  }
+
+  /** The last index at or below `index` after which a segment with a checkpoint starts. */
+  segmentStart(index: LogIndex): LogIndex {
     const { segments } = this.parts;
     const limit = Math.min(index, this.through);
     return (segments.lastWhere(({ before }) => before.index <= limit) ?? segments.oldest).before.index;
+  }
+
+  /** Makes a committed record inside a segment a cut point, in place of the previous one. */
+  async addInner(origin: Omit<Checkpoint, 'state'>): Promise<void> {
+    const { segments, removals } = this.parts;
+    const { index } = origin.before;
+    await removals.beside(async () => {
+      if (index <= segments.oldest.before.index) return;
+      const state = (await this.stateAt(index)).encode();
+      if (index > segments.oldest.before.index) this.inner = { state, ...origin };
+    });
+  }
+
+  innerAt(index: LogIndex): Checkpoint | undefined {
+    return this.inner?.before.index === index ? this.inner : undefined;
+  }
+
+  /** The log now starts after this record. */
+  cut(through: LogIndex): void {
+    if (this.inner !== undefined && this.inner.before.index <= through) this.inner = undefined;
   }
 
   /** See `GroupLog.checkpointAt`. */
   async at(index: LogIndex): Promise<Checkpoint> {
     const { segments, removals, settings } = this.parts;
     return await removals.beside(async () => {
-      if (index < segments.oldest.before.index) throw givenUp(index, segments.oldest.before);
-      const segment = segments.beginningAfter(index);
+      const inner = this.innerAt(index);
+      if (inner !== undefined) return inner;
+      const segment = segments.lastWhere(({ before }) => before.index <= index);
+      if (segment?.before.index !== index) throw givenUp(index, (this.inner ?? segments.oldest).before);
       // As it stands there: to make it again from those before it takes long where the state is large.
       const found = await unlessDamaged(readCheckpoint(settings.disk, segment));
       const state = found === undefined ? (await this.stateAt(index)).encode() : Uint8Array.from(found);
@@ -67,12 +98,16 @@ export class LogCheckpoints {
 
   /** Writes the checkpoint of the segment that begins after this record. */
   async add({ index, state }: IndexedState): Promise<void> {
-    await this.write(this.parts.segments.beginningAfter(index), state);
+    const segment = this.parts.segments.lastWhere(({ before }) => before.index <= index);
+    // A rewrite may have merged the segment while its checkpoint was being encoded.
+    if (segment?.before.index !== index) return;
+    await this.write(segment, state);
     this.through = index;
   }
 
   /** The log was replaced by one that begins with a checkpoint. */
   beginsAnew(index: LogIndex): void {
+    this.cut(index);
     this.through = index;
   }
 

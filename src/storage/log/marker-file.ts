@@ -32,16 +32,27 @@ export class MarkerFile<Content> {
     await this.slots.writeBoth(content);
   }
 
-  /** `last` is made durable before. */
-  async close(last?: Content): Promise<void> {
+  /** The content that was noted or written last. */
+  get current(): Content {
+    return this.slots.current;
+  }
+
+  /** `syncs`: makes pending notes durable first. */
+  async close(syncs = false): Promise<void> {
     this.isClosing = true;
     this.timer?.cancel();
+    this.timer = undefined;
     await this.syncing;
     try {
-      if (last !== undefined) await this.slots.writeOlder(last);
+      if (syncs) await this.slots.sync();
     } finally {
       await this.slots.close();
     }
+  }
+
+  async reopen(): Promise<void> {
+    await this.slots.reopen();
+    this.isClosing = false;
   }
 
   private planSync(): void {

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
-import type { Checkpoint } from '../../wire/index.js';
+import type { Checkpoint, LogRecord } from '../../wire/index.js';
 import { type Disk, isRemoved, removeDirectories } from '../disk/index.js';
 import {
   type DatabaseSettings,
@@ -28,11 +28,18 @@ import {
 
 export const stagedPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-staged');
 
+interface StagedLog {
+  readonly sequence: number;
+  readonly checkpoint: Checkpoint;
+  /** The records after the checkpoint, if the log is being rewritten. */
+  readonly records?: readonly LogRecord[];
+}
+
 /** Step 1. */
 export async function stageSegments(
   segmentsPath: string,
   { group, machine }: Pick<SegmentHeader, 'group' | 'machine'>,
-  { sequence, checkpoint }: { readonly sequence: number; readonly checkpoint: Checkpoint },
+  { sequence, checkpoint, records = [] }: StagedLog,
   settings: DatabaseSettings,
 ): Promise<SegmentHeader> {
   const { disk } = settings;
@@ -45,6 +52,7 @@ export async function stageSegments(
     ...originOf(checkpoint),
   });
   await writeCheckpoint(disk, segment, checkpoint.state);
+  if (records.length > 0) await segment.write(checkpoint.before, records);
   // LevelDB keeps the path that it was opened with: it must not be open while the directory gets its name.
   await segment.retire();
   await disk.syncDirectory(dirname(segmentsPath));

@@ -34,7 +34,8 @@ import {
 } from '../segment/index.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
-import { givenUp, RemovalBarrier, SegmentList } from './segment-list.js';
+import { isWorthRewriting, recordsToKeep } from './log-rewrite.js';
+import { givenUp, type LogParts, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
 
@@ -60,6 +61,7 @@ export class SegmentedLog {
   private readonly removals = new RemovalBarrier();
   /** Segments that were given up are on their way off the disk. */
   private dropping: Promise<void> = Promise.resolve();
+  private readonly parts: LogParts;
   private readonly repairs: SegmentRepairs;
   readonly checkpoints: LogCheckpoints;
 
@@ -73,6 +75,7 @@ export class SegmentedLog {
     this.sequence = recovered.lastSequence;
     const { segments, removals } = this;
     const parts = { path, segments, removals, settings };
+    this.parts = parts;
     this.repairs = new SegmentRepairs(parts);
     this.checkpoints = new LogCheckpoints(parts, machineOf(settings.machines, this.identity), this.read.bind(this));
   }
@@ -143,6 +146,7 @@ export class SegmentedLog {
     await this.removals.run(async () => {
       const doomed = this.segments.cut(through);
       this.memberships.cutThrough(through);
+      this.checkpoints.cut(through);
       // At once, so that nothing is begun in them any more: no repair. Readers in them are waited for.
       const retired = doomed.map((segment) => segment.retire());
       this.dropping = Promise.all([this.dropping, ...retired])
@@ -151,17 +155,29 @@ export class SegmentedLog {
     });
   }
 
-  /**
-   * Makes an empty log that builds on the checkpoint durable beside this one; see segment-swap.ts. Resolves with the
-   * header of its segment.
-   */
-  async stage(checkpoint: Checkpoint): Promise<SegmentHeader> {
-    this.sequence++;
-    return await stageSegments(this.path, this.identity, { sequence: this.sequence, checkpoint }, this.settings);
+  /** See `GroupLog.addCutPoint`. */
+  async addCutPoint(index: LogIndex): Promise<void> {
+    if (!(await this.mending(() => isWorthRewriting(this.parts, index)))) return;
+    const { membership, index: membershipIndex } = this.memberships.asOf(index);
+    const { incarnation } = this.identity;
+    await this.checkpoints.addInner({ incarnation, before: await this.tailAt(index), membership, membershipIndex });
+  }
+
+  /** Stages a copy of the records after an added cut point. Returns undefined if only whole segments can be deleted. */
+  async stageRewrite(through: LogIndex): Promise<SegmentHeader | undefined> {
+    const checkpoint = this.checkpoints.innerAt(through);
+    const records = checkpoint && (await recordsToKeep(this.parts, through));
+    return checkpoint && records && (await this.stage(checkpoint, records));
+  }
+
+  /** Writes a log that builds on the checkpoint beside this one, and returns its header; see segment-swap.ts. */
+  async stage(checkpoint: Checkpoint, records: readonly LogRecord[] = []): Promise<SegmentHeader> {
+    const sequence = ++this.sequence;
+    return await stageSegments(this.path, this.identity, { sequence, checkpoint, records }, this.settings);
   }
 
   /** The staged log takes the place of this one. */
-  async swap(staged: SegmentHeader): Promise<void> {
+  async swap(staged: SegmentHeader, { isRewrite = false } = {}): Promise<void> {
     await this.removals.run(async () => {
       const prepared = await this.prepared;
       this.prepared = undefined;
@@ -170,9 +186,12 @@ export class SegmentedLog {
       for (const segment of this.segments.all) await segment.retire();
       await swapSegments(this.path, this.settings.disk);
       const directory = join(this.path, segmentName(staged.sequence));
-      this.segments.replaceAll(Segment.existing(directory, staged, this.settings));
+      const segment = Segment.existing(directory, staged, this.settings);
+      if (isRewrite) await segment.scan(this.tail.index, () => undefined);
+      this.segments.replaceAll(segment);
       this.checkpoints.beginsAnew(staged.before.index);
-      this.memberships.replaceWith({ index: staged.membershipIndex, membership: staged.membership });
+      if (isRewrite) this.memberships.cutThrough(staged.before.index);
+      else this.memberships.replaceWith({ index: staged.membershipIndex, membership: staged.membership });
     });
   }
 

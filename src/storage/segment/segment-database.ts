@@ -1,6 +1,15 @@
 import { FlotillaError, type GroupId, LIMITS, messageOf } from '../../base/index.js';
 import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.js';
-import type { DatabaseEntry, DatabaseOptions, DatabaseReader, Disk, DiskDatabase, IndexRange } from '../disk/index.js';
+import {
+  bytesToOpen,
+  type DatabaseEntry,
+  type DatabaseOptions,
+  type DatabaseReader,
+  type Disk,
+  type DiskDatabase,
+  type IndexRange,
+  PooledHandle,
+} from '../disk/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** What the storage tells of damage and its repair: for logs and metrics. */
@@ -49,8 +58,8 @@ export interface DatabaseSettings {
 }
 
 /**
- * The LevelDB of one segment. It opens on first use and may be closed whenever it is not in use; the segment that is
- * being written is `pinned` and stays open.
+ * The LevelDB of one segment. It opens on first use and may be closed whenever it is not in use. Every opening
+ * verifies its files first. The segment that is being written is `pinned`: only the disk's budget closes it.
  */
 export class SegmentDatabase implements Buffering {
   readonly path: string;
@@ -59,37 +68,47 @@ export class SegmentDatabase implements Buffering {
   private readonly settings: DatabaseSettings;
   private pinned: boolean;
   private retired = false;
-  private users = 0;
-  private opened: Promise<DiskDatabase> | undefined;
-  private closing: Promise<void> = Promise.resolve();
+  private exists = true;
+  private readonly handle: PooledHandle<DiskDatabase>;
   private flushing: Promise<void> | undefined;
   private reader: Promise<DatabaseReader | undefined> | undefined;
   private readonly cachedReader: Closeable = { inUse: false, close: async () => this.dropReader() };
-  private readonly waitingForIdle: (() => void)[] = [];
 
   constructor(path: string, settings: DatabaseSettings, pinned: boolean) {
     this.path = path;
     this.settings = settings;
     this.pinned = pinned;
+    this.handle = new PooledHandle({
+      pool: settings.disk.budget?.databases,
+      open: () => this.open(),
+      close: (database, isIdle) => this.closeDatabase(database, isIdle),
+      onFailure: settings.onFailure,
+    });
   }
 
-  /** Makes an empty LevelDB at a path that does not exist, its files durable; it stays open and pinned. */
+  /** Makes an empty LevelDB at a path that does not exist, its files durable; it is pinned. */
   static async create(path: string, settings: DatabaseSettings): Promise<SegmentDatabase> {
     const database = new SegmentDatabase(path, settings, true);
-    database.opened = database.open(() => settings.disk.createDatabase(path, databaseOptions(settings)));
-    await database.opened;
+    database.exists = false;
+    await database.use(async () => undefined);
+    database.exists = true;
     return database;
   }
 
   get inUse(): boolean {
-    return this.users > 0;
+    return this.handle.inUse;
   }
 
   get isRetired(): boolean {
     return this.retired;
   }
 
-  /** Keeps it open from the next use on. */
+  /** Keeps it open for a write that will follow. */
+  touch(): void {
+    this.handle.touch();
+  }
+
+  /** Exempts it from the limit on open sealed segments. */
   pin(): void {
     this.pinned = true;
     this.settings.openDatabases.forget(this);
@@ -106,11 +125,11 @@ export class SegmentDatabase implements Buffering {
     if (this.flushing !== undefined) await this.flushing;
     await this.use((database) => database.write(entries, deleteFrom, deleteTo));
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength + BUFFERED_ENTRY_BYTES, 0);
-    this.settings.openDatabases.writeBuffers.wrote(this, bytes);
+    if (this.handle.isOpen) this.settings.openDatabases.writeBuffers.wrote(this, bytes);
   }
 
   async flush(): Promise<void> {
-    if (this.retired) return;
+    if (this.retired || !this.handle.isOpen) return;
     this.flushing = this.use((database) => database.settle()).catch(this.settings.onFailure);
     await this.flushing;
     this.flushing = undefined;
@@ -134,22 +153,28 @@ export class SegmentDatabase implements Buffering {
   }
 
   /** Waits for its users to end. */
-  async close(): Promise<void> {
-    while (this.users > 0) await new Promise<void>((resolve) => this.waitingForIdle.push(resolve));
-    this.settings.openDatabases.forget(this);
-    this.settings.openDatabases.writeBuffers.forget(this);
-    const { opened } = this;
-    if (opened !== undefined) {
-      this.opened = undefined;
-      this.closing = opened.then((database) => database.close());
+  close(): Promise<void> {
+    return this.handle.close();
+  }
+
+  private async closeDatabase(database: DiskDatabase, isIdle: boolean): Promise<void> {
+    const { openDatabases, healing } = this.settings;
+    const bytes = openDatabases.writeBuffers.bytesOf(this);
+    openDatabases.forget(this);
+    openDatabases.writeBuffers.forget(this);
+    try {
+      // Otherwise the next write would wait for the recovery of a large write-ahead log.
+      if (isIdle && bytes >= BUFFERED_BYTES_MIN && healing.disk.hasSpaceFor(bytesToOpen(bytes)))
+        await database.settle();
+    } finally {
+      await database.close();
     }
-    await this.closing;
   }
 
   /** Reads one value without opening a closed database. Returns undefined if the caller must {@link use} it instead. */
   async peek(index: number): Promise<Uint8Array | undefined> {
     const { disk, tableReaders } = this.settings;
-    if (this.pinned || this.retired || this.opened !== undefined || disk.openReader === undefined) return undefined;
+    if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return undefined;
     this.reader ??= disk.openReader(this.path);
     tableReaders.used(this.cachedReader);
     // Opening the database meets the same failure, and reports it properly.
@@ -164,32 +189,28 @@ export class SegmentDatabase implements Buffering {
   /** Runs an action with the database open. */
   async use<Result>(action: (database: DiskDatabase) => Promise<Result>): Promise<Result> {
     if (this.retired) throw new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`);
-    this.users++;
     try {
-      this.opened ??= this.open(() =>
-        this.settings.disk.openDatabase(this.path, { required: this.required, ...databaseOptions(this.settings) }),
-      );
-      return await action(await this.opened);
+      return await this.handle.use(action);
     } finally {
-      this.users--;
-      if (this.users === 0) for (const resolve of this.waitingForIdle.splice(0)) resolve();
-      if (!this.pinned && this.opened !== undefined) this.settings.openDatabases.used(this);
+      if (!this.pinned && this.handle.isOpen) this.settings.openDatabases.used(this);
     }
   }
 
-  private async open(action: () => Promise<DiskDatabase>): Promise<DiskDatabase> {
+  private async open(): Promise<DiskDatabase> {
+    const { disk, healing, segmentBytes } = this.settings;
+    const options = databaseOptions(this.settings);
     // Opening may replace the tables.
     this.dropReader();
     try {
-      await this.closing;
-      return await action();
+      if (!this.exists) return await disk.createDatabase(this.path, options);
+      const mayMerge = this.pinned && healing.disk.hasSpaceFor(bytesToOpen(segmentBytes));
+      return await disk.openDatabase(this.path, { required: this.required, mayMerge, ...options });
     } catch (error) {
-      this.opened = undefined;
-      if (error instanceof FlotillaError && error.code === 'DATA_LOSS') throw error;
-      // It was closed, and nothing of it changes: its reader can be told to wait for space.
-      if (error instanceof FlotillaError && error.code === 'DISK_NEARLY_FULL' && !this.pinned) throw error;
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
+      // No record is affected, so a read can simply fail. A write reports its own failure.
+      if (code === 'DATA_LOSS' || code === 'DISK_NEARLY_FULL' || code === 'LIMIT_REACHED') throw error;
       const failure = new FlotillaError(code, `${this.path} can't be opened: ${messageOf(error)}`, { cause: error });
+      if (!this.exists) throw failure;
       this.settings.onFailure(failure);
       // The node stops. A reader is to ask another one, and nothing of what it came for has an unknown outcome.
       throw this.pinned ? failure : new FlotillaError('SHUTTING_DOWN', failure.message, { cause: failure });
@@ -222,7 +243,7 @@ export interface Closeable {
  * without a reader for a while is closed anyway, because an open LevelDB holds files and memory.
  */
 export class OpenDatabaseCache {
-  /** Bounds the memory of those that are written to, which stay open. */
+  /** Bounds the memory of those that are written to. */
   readonly writeBuffers: WriteBuffers;
   /** The least recently used first, with the time of its last use on a monotonic clock. */
   private readonly lastUseMs = new Map<Closeable, number>();

@@ -11,7 +11,7 @@ import {
   type TimeBound,
 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
-import { type DatabaseEntry, removeDirectories } from '../disk/index.js';
+import { type DatabaseEntry, lacksDescriptors, removeDirectories } from '../disk/index.js';
 import type { PreparedSegment } from './prepared-segment.js';
 import { type ContentsSummary, type Landmark, SegmentContents } from './segment-contents.js';
 import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
@@ -144,10 +144,12 @@ export class Segment {
     this.held = [];
     if (after.index < last) contents.truncate(after);
     for (const record of records) contents.add(record);
+    this.requireThrough(contents.tail.index);
   }
 
   /** Appends records that are durable elsewhere. They stay in memory until the next write. */
   hold(records: readonly LogRecord[]): void {
+    this.database.touch();
     for (const record of records) {
       this.open().add(record);
       this.held.push({ index: record.index, bytes: record.bytes });
@@ -208,6 +210,14 @@ export class Segment {
     return found ?? logIndex(this.tail.index + 1);
   }
 
+  /** Estimates the size of its records up to `index`. Those without events are assumed to be spread evenly. */
+  async bytesThrough(index: LogIndex): Promise<number> {
+    const { landmarks } = this.contents instanceof SegmentContents ? this.contents : await this.footer();
+    const eventBytes = landmarks.findLast((landmark) => landmark.index <= index + 1)?.eventBytes ?? 0;
+    const share = (index - this.before.index) / (this.tail.index - this.before.index);
+    return eventBytes + share * (this.bytes - this.eventBytes);
+  }
+
   /**
    * The first record that is behind something, by counter, time or size, stands between the last landmark that is not
    * and the next one; the first record is a landmark. `isSought` is told how many bytes of records with events stand
@@ -254,6 +264,7 @@ export class Segment {
         }),
       ),
     );
+    this.requireThrough(contents.tail.index);
   }
 
   /** Writes the footer and stops taking records. */
@@ -352,6 +363,7 @@ export class Segment {
       return await action();
     } catch (error) {
       if (error instanceof SegmentDamage || (error instanceof FlotillaError && error.code !== 'DATA_LOSS')) throw error;
+      if (lacksDescriptors(error)) throw new FlotillaError('TOO_MANY_REQUESTS', messageOf(error), { cause: error });
       throw new SegmentDamage(this, `group ${this.group}: ${this.directory} can't be read: ${messageOf(error)}`, error);
     }
   }

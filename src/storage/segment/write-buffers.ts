@@ -33,6 +33,10 @@ export class WriteBuffers {
     this.bytes += bytes;
   }
 
+  bytesOf(database: Buffering): number {
+    return this.buffered.get(database) ?? 0;
+  }
+
   /** It holds nothing any more. */
   forget(database: Buffering): void {
     this.bytes -= this.buffered.get(database) ?? 0;

@@ -34,6 +34,10 @@ export class CopyFiles {
       .sort((left, right) => left.address - right.address);
   }
 
+  get oldest(): CopyFile | undefined {
+    return this.files[0];
+  }
+
   get names(): string[] {
     return this.files.map(({ name }) => name);
   }

@@ -198,12 +198,19 @@ export class EventIndex implements BudgetUser {
     return active.memoryBytes >= limit || active.logBytes >= limit;
   }
 
+  /** After a small log was rewritten, indexing it again is the cheapest way to free the expired copies. */
+  private isMostlyExpired(tree: IndexTree): boolean {
+    const { begin, storedBytes } = this.log;
+    if (storedBytes > LIMITS.rewrittenBytes) return false;
+    return tree.copyBytesSpanning(begin.index) > LIMITS.reclaimedBytesMin + 2 * storedBytes;
+  }
+
   /** Starts the tasks that are due. */
   private proceed(): void {
     const { tree, tasks, due, log } = this;
     const { budget } = this.options;
     if (this.isPaused || tasks.has('discard')) return;
-    if (tree !== undefined && tree.tail.index < log.begin.index) {
+    if (tree !== undefined && (tree.tail.index < log.begin.index || this.isMostlyExpired(tree))) {
       // A snapshot or retention has overtaken the index.
       this.discard();
       return;

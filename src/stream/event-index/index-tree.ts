@@ -83,6 +83,13 @@ export class IndexTree {
     return this.active.tail;
   }
 
+  /** The size of the copy files, if the oldest starts before this record. Otherwise 0. */
+  copyBytesSpanning(index: number): number {
+    const { oldest } = this.copies;
+    if (oldest === undefined || oldest.after >= index) return 0;
+    return (this.frozen ?? this.active).copies.address - oldest.address;
+  }
+
   get tableBytes(): number {
     return this.active.memoryBytes + (this.frozen?.memoryBytes ?? 0);
   }

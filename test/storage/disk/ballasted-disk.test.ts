@@ -122,7 +122,7 @@ test('a sealed segment that fails to open stops the node, and sends its reader t
   assert.match(String(failures), /sealed can't be opened: EIO/);
 });
 
-test('on a full disk a sealed segment is refused to its reader, and the open one ends the node', async () => {
+test('a segment that cannot be opened on a full disk fails the read and not the node', async () => {
   const { settings, failures } = failingToOpen(new FlotillaError('DISK_NEARLY_FULL', 'no space'));
   const refused = { code: 'DISK_NEARLY_FULL' };
   const sealed = new SegmentDatabase('sealed', settings, false);
@@ -134,10 +134,9 @@ test('on a full disk a sealed segment is refused to its reader, and the open one
     sealed.use(async () => undefined),
     refused,
   );
-  assert.deepEqual(failures, []);
   await assert.rejects(
     new SegmentDatabase('open', settings, true).use(async () => undefined),
     refused,
   );
-  assert.equal(failures.length, 1);
+  assert.deepEqual(failures, []);
 });

@@ -5,6 +5,7 @@ import { MACHINES } from '../../../src/cluster/index.js';
 import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
 import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
+import { diskBudget } from '../../../src/storage/disk/index.js';
 import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
@@ -13,6 +14,8 @@ import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
 export class SimulatedNode {
   readonly disk: SimulatedDisk;
   isDiskOk = true;
+  /** The budget of open databases from the next start on. Default: unlimited. */
+  databases: number | undefined;
   /** Of files, directories and databases. */
   syncs = 0;
   private readonly queue = new EventQueue();
@@ -42,9 +45,12 @@ export class SimulatedNode {
       });
     disk.attach(schedule);
     const identity = { actor: actorId(1), instance: '', secret: '', bootCounter: 1, boots: [], clusterId: CLUSTER };
+    const clock = new HostClock({ queue, schedule, rate: 1, offsetMs: () => 0 });
+    const { databases } = this;
+    if (databases !== undefined) Object.assign(disk, { budget: diskBudget({ databases, indexFiles: 1 }, clock) });
     this.running = await openStorage({
       directory: { path: '/', groupsPath: '/groups', identity },
-      clock: new HostClock({ queue, schedule, rate: 1, offsetMs: () => 0 }),
+      clock,
       machines: MACHINES,
       disk,
       segmentBytes,

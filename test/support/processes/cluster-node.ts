@@ -73,6 +73,8 @@ export class ClusterNode {
   /** Arguments of node before the options of the server. */
   program: readonly string[] = [QUICK_COMMAND];
   environment: Readonly<Record<string, string>> = {};
+  /** The `ulimit -n` of the next start. Default: inherited. */
+  openFiles: number | undefined;
   /** How the last process ended; undefined while one runs. */
   exit: Exit | undefined = { code: null, signal: null };
   readonly logPath: string;
@@ -124,9 +126,11 @@ export class ClusterNode {
     assert.ok(!this.running, `node ${this.actor} runs already`);
     const log = openSync(this.logPath, 'a');
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
+    const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, process.execPath];
+    const [command = process.execPath, ...prefix] = this.openFiles === undefined ? [] : limited;
     const child = spawn(
-      process.execPath,
-      [...OPTIMISE_LATE, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
+      command,
+      [...prefix, ...OPTIMISE_LATE, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
       {
         env: plainEnvironment({ ...NO_EXTRA_CERTIFICATES, ...environment, ...this.environment }),
         stdio: ['ignore', log, log, 'ipc'],

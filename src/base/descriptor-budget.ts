@@ -1,0 +1,70 @@
+import { LIMITS } from './limits.js';
+
+/** How many of each resource a node may hold, so that all of them together fit into its limit of open files. */
+export interface DescriptorBudget {
+  /** The limit of open files from which the shares were derived. */
+  readonly limit: number;
+  /** Open segment databases. As many replicas may have their hard state and marker open. */
+  readonly databases: number;
+  readonly indexFiles: number;
+  /** Incoming connections from peers. The same number is reserved for outgoing ones. */
+  readonly peerConnections: number;
+  readonly webhookConnections: number;
+  /** gRPC connections on which a client has a call in progress. */
+  readonly grpcConnections: number;
+  readonly httpRequests: number;
+  readonly eventStreams: number;
+  readonly webSockets: number;
+  /** On each port: connections with a health check in progress. */
+  readonly probes: number;
+  /** On each port: connections that no request can occupy, so that a new one can always be accepted. */
+  readonly spareConnections: number;
+}
+
+/** The current use of one share. */
+export interface BudgetUse {
+  readonly used: number;
+  readonly limit: number;
+}
+
+/** The budgets that metrics report and errors name. */
+export const BUDGET_NAMES = [
+  'databases',
+  'peer_connections',
+  'grpc_connections',
+  'http_requests',
+  'sse_connections',
+  'websockets',
+  'append_bytes',
+] as const;
+
+export type BudgetName = (typeof BUDGET_NAMES)[number];
+
+/** For Node.js and its threads, listeners, the journal, index merges and files that are open for one operation. */
+export const RESERVED_DESCRIPTORS = 112;
+
+/** LevelDB's lock, manifest and two logs, one file while it opens or flushes, the hard state and the marker. */
+export const DESCRIPTORS_PER_DATABASE = 7;
+
+/** A lower limit gets the shares of this one, which the node may be unable to use all at once. */
+export const DESCRIPTOR_LIMIT_MIN = 256;
+
+const DATABASES_MAX = 4096;
+
+export function descriptorBudget(limit: number): DescriptorBudget {
+  const available = Math.max(limit, DESCRIPTOR_LIMIT_MIN) - RESERVED_DESCRIPTORS;
+  const share = (percent: number, most: number): number => Math.min(most, Math.floor((available * percent) / 100));
+  return {
+    limit,
+    databases: share(30 / DESCRIPTORS_PER_DATABASE, DATABASES_MAX),
+    indexFiles: share(2, LIMITS.indexOpenFiles),
+    peerConnections: share(4, 4 * LIMITS.peerAddresses),
+    webhookConnections: share(5, 2 * LIMITS.webhookRequests),
+    grpcConnections: share(21, LIMITS.connections),
+    httpRequests: share(8, LIMITS.httpCalls),
+    eventStreams: share(8, LIMITS.httpEventStreams),
+    webSockets: share(8, LIMITS.httpWebSockets),
+    probes: share(1, 64),
+    spareConnections: share(4, LIMITS.tlsHandshakes),
+  };
+}

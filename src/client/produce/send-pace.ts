@@ -1,0 +1,68 @@
+import { type FlotillaError, LIMITS } from '../../base/index.js';
+
+/** The memory of a slow answer fades by half in this time. */
+const HALF_LIFE_MS = 10_000;
+const SAFETY_FACTOR = 4;
+
+/** A producer's congestion control: how many batches it keeps in flight, and how long it expects an answer to take. */
+export class SendPace {
+  private readonly widest: number;
+  private readonly timeoutMs: number;
+  private batches: number;
+  private isCongested = false;
+  private peak = { tookMs: 0, atMs: 0 };
+
+  constructor(widest: number, timeoutMs: number) {
+    this.widest = widest;
+    this.timeoutMs = timeoutMs;
+    this.batches = widest;
+  }
+
+  get window(): number {
+    return Math.floor(this.batches);
+  }
+
+  /** The time that the last attempt of a call must have left for its answer. */
+  get answerMs(): number {
+    return Math.min(LIMITS.clientAnswerMs, this.timeoutMs / 4);
+  }
+
+  /** A queued call with less time left is not sent, because it would probably time out with an unknown outcome. */
+  marginMs(nowMs: number): number {
+    return Math.min(SAFETY_FACTOR * this.peakMs(nowMs), this.timeoutMs / 2);
+  }
+
+  acknowledged(sentMs: number, nowMs: number): void {
+    const tookMs = nowMs - sentMs;
+    this.note(tookMs, nowMs);
+    if (tookMs > Math.min(LIMITS.appendDelayMs, this.timeoutMs / 8)) this.narrowTo(this.batches - 0.5);
+    else if (this.isCongested) this.batches = Math.min(this.widest, this.batches + this.widest / 16 / this.batches);
+    else this.batches = this.widest;
+    this.isCongested &&= this.batches < this.widest;
+  }
+
+  refused({ code, message }: FlotillaError, nowMs: number): void {
+    // A rate limit has the same code, but says nothing about the speed of the node.
+    if (code !== 'TOO_MANY_REQUESTS' || !message.includes('append_bytes')) return;
+    this.note(LIMITS.appendDelayMs, nowMs);
+    this.narrowTo(1);
+  }
+
+  /** Sends one batch at a time until the next receipt. */
+  isolate(): void {
+    this.batches = 1;
+  }
+
+  private narrowTo(batches: number): void {
+    this.batches = Math.max(1, batches);
+    this.isCongested = true;
+  }
+
+  private note(tookMs: number, atMs: number): void {
+    if (tookMs > this.peakMs(atMs)) this.peak = { tookMs, atMs };
+  }
+
+  private peakMs(nowMs: number): number {
+    return this.peak.tookMs * 2 ** ((this.peak.atMs - nowMs) / HALF_LIFE_MS);
+  }
+}

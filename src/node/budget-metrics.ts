@@ -1,0 +1,12 @@
+import { BUDGET_NAMES, type BudgetName, type BudgetUse } from '../base/index.js';
+import type { Metrics } from '../telemetry/index.js';
+
+/** Copies the use of each budget into the gauges at each scrape. */
+export function mirrorBudgets(metrics: Metrics, budgets: Readonly<Record<BudgetName, BudgetUse>>): void {
+  metrics.onCollect(() => {
+    for (const name of BUDGET_NAMES) {
+      metrics.budgetUsed.set(name, budgets[name].used);
+      metrics.budgetLimit.set(name, budgets[name].limit);
+    }
+  });
+}

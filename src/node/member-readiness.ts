@@ -1,0 +1,55 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError } from '../base/index.js';
+import type { ClusterMember } from './cluster-member.js';
+
+const POLL_MS = 10;
+const POLL_MS_MAX = 250;
+
+/** Decides whether a member can serve requests, including those that need the cluster's catalogue or a leader. */
+export class MemberReadiness {
+  private readonly member: ClusterMember;
+  /** Since it started, the node has applied all metadata that the cluster had committed. */
+  private hasCaughtUp = false;
+
+  constructor(member: ClusterMember) {
+    this.member = member;
+  }
+
+  /** Empty if the member is ready. */
+  get reasons(): string[] {
+    const { obstacles } = this;
+    return obstacles.length > 0 || this.hasCaughtUp ? obstacles : ['catching up with the cluster metadata'];
+  }
+
+  /** Resolves when the member is first ready, or `isServing` returns false. */
+  async reached(isServing: () => boolean): Promise<void> {
+    for (let polls = 0; isServing(); polls++) {
+      if (this.obstacles.length === 0) await this.catchUp();
+      if (!isServing() || this.reasons.length === 0) return;
+      await sleep(Math.min(POLL_MS + polls / 10, POLL_MS_MAX), undefined, { ref: false });
+    }
+  }
+
+  private async catchUp(): Promise<void> {
+    try {
+      await this.member.replication.cluster.group.confirmReadIndex();
+      this.hasCaughtUp = true;
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  private get obstacles(): string[] {
+    const leaderless = this.member.reasonsLeaderless();
+    if (leaderless.length > 0) return leaderless;
+    const { stream, links, replication } = this.member;
+    const { cluster } = replication;
+    if (cluster.group.leader === undefined) return ['no leader is known for the cluster metadata'];
+    for (const { leader, self } of [cluster.group, stream.group]) {
+      if (leader !== undefined && leader !== self && !links.canForwardTo(leader))
+        return [`the link to the leader, actor ${leader}, is down`];
+    }
+    if (cluster.state.clusterId === '') return ['the cluster is creating its catalogue'];
+    return stream.state.settings === undefined ? ['the settings of the default stream are not in effect yet'] : [];
+  }
+}

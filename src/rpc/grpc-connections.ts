@@ -1,0 +1,65 @@
+import { type Caller, type DescriptorBudget, descriptorBudget, FlotillaError } from '../base/index.js';
+import {
+  budgetExhausted,
+  ConnectionShare,
+  type OnBudgetExhausted,
+  type PortConnection,
+  PortConnections,
+} from './port-connections.js';
+
+export interface ConnectionBudgetOptions {
+  /** Default: the shares of a process with no limit of open files. */
+  readonly budget?: DescriptorBudget | undefined;
+  readonly onBudgetExhausted?: OnBudgetExhausted | undefined;
+}
+
+export type CallKind = 'client' | 'peer' | 'probe';
+
+/** Divides the connections of the gRPC port between clients, peers and health checks. */
+export class GrpcConnections {
+  readonly port: PortConnections;
+  readonly shares: Readonly<Record<CallKind, ConnectionShare>>;
+  private readonly byPrincipal = new Map<string, ConnectionShare>();
+  private readonly onExhausted: OnBudgetExhausted | undefined;
+
+  constructor({ budget = descriptorBudget(Number.POSITIVE_INFINITY), onBudgetExhausted }: ConnectionBudgetOptions) {
+    const { grpcConnections, peerConnections, probes, spareConnections } = budget;
+    this.port = new PortConnections(grpcConnections + peerConnections + probes + spareConnections);
+    this.shares = {
+      client: new ConnectionShare(grpcConnections),
+      peer: new ConnectionShare(peerConnections),
+      probe: new ConnectionShare(probes),
+    };
+    this.onExhausted = onBudgetExhausted;
+  }
+
+  /**
+   * Counts a call until the result is called. A client above its share gets TOO_MANY_REQUESTS. Peers and probes are
+   * never refused; above their shares they only lose the protection from eviction.
+   */
+  admit(connection: PortConnection, kind: CallKind, caller: Caller): () => void {
+    const share = this.shares[kind];
+    if (kind !== 'client') return share.claim(connection) ?? (() => undefined);
+    const release = share.claim(connection);
+    if (release === undefined) {
+      this.onExhausted?.('grpc_connections');
+      throw budgetExhausted('grpc_connections', share);
+    }
+    const limit = share.limitFor(caller);
+    if (limit === share.limit) return release;
+    const { principal } = caller;
+    const own = this.byPrincipal.get(principal) ?? new ConnectionShare(limit);
+    const releaseOwn = own.claim(connection);
+    if (releaseOwn === undefined) {
+      release();
+      const message = `${principal} has reached its grpc_connections limit of ${limit} on this node; use another node`;
+      throw new FlotillaError('TOO_MANY_REQUESTS', message);
+    }
+    this.byPrincipal.set(principal, own);
+    return () => {
+      release();
+      releaseOwn();
+      if (own.used === 0) this.byPrincipal.delete(principal);
+    };
+  }
+}

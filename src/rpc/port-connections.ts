@@ -1,0 +1,118 @@
+import type { Server, Socket } from 'node:net';
+import {
+  type BudgetName,
+  type BudgetUse,
+  type Caller,
+  ConnectionLimit,
+  FlotillaError,
+  type LimitedConnection,
+  NOBODY,
+} from '../base/index.js';
+
+/** Limits the connections that are busy with one kind of work. */
+export class ConnectionShare implements BudgetUse {
+  readonly limit: number;
+  /** The number of calls of each connection that has any. */
+  private readonly calls = new Map<PortConnection, number>();
+
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get used(): number {
+    return this.calls.size;
+  }
+
+  /** The part that one caller may hold. Callers without an account cannot be told apart. */
+  limitFor(caller: Caller): number {
+    if (caller === NOBODY) return Math.ceil((2 * this.limit) / 3);
+    return caller.account === undefined ? this.limit : Math.ceil((3 * this.limit) / 4);
+  }
+
+  /** Protects a connection from eviction until the result is called. Returns undefined if the share is full. */
+  claim(connection: PortConnection): (() => void) | undefined {
+    const calls = this.calls.get(connection) ?? 0;
+    if (calls === 0 && this.used >= this.limit) return undefined;
+    this.calls.set(connection, calls + 1);
+    connection.limit.busy(connection);
+    return () => {
+      const left = (this.calls.get(connection) ?? 0) - 1;
+      if (left > 0) this.calls.set(connection, left);
+      else this.calls.delete(connection);
+      connection.limit.rested(connection);
+    };
+  }
+}
+
+export type OnBudgetExhausted = (name: BudgetName) => void;
+
+export function budgetExhausted(name: BudgetName, { limit }: BudgetUse): FlotillaError {
+  return new FlotillaError(
+    'TOO_MANY_REQUESTS',
+    `this node has reached its ${name} limit of ${limit}; try again, use another node, ` +
+      'or check its limit of open files (ulimit -n)',
+  );
+}
+
+export class PortConnection implements LimitedConnection {
+  readonly limit: ConnectionLimit<PortConnection>;
+  /** The TLS socket, once its handshake is complete. */
+  secure: Socket | undefined;
+  readonly socket: Socket;
+
+  constructor(socket: Socket, limit: PortConnection['limit']) {
+    this.socket = socket;
+    this.limit = limit;
+  }
+
+  get hasSpoken(): boolean {
+    return this.socket.bytesRead > 0;
+  }
+
+  destroy(): void {
+    (this.secure ?? this.socket).destroy();
+  }
+}
+
+/**
+ * Limits the sockets of a port from the moment they are accepted until they are closed. Only a claim on a share
+ * protects one, and the shares add up to less than the limit, so there is always room for a new connection.
+ */
+export class PortConnections {
+  private readonly limit: ConnectionLimit<PortConnection>;
+  /** TLS and HTTP/2 wrap a socket in other objects, but its addresses stay the same. */
+  private readonly byAddress = new Map<string, PortConnection>();
+
+  constructor(max: number) {
+    this.limit = new ConnectionLimit(max);
+  }
+
+  watch(server: Server): void {
+    server.on('connection', (socket) => this.accepted(socket));
+    server.prependListener('secureConnection', (socket: Socket) => {
+      this.of(socket).secure = socket;
+    });
+  }
+
+  of(socket: Socket): PortConnection {
+    // A socket that is no longer tracked has closed.
+    return this.byAddress.get(addressesOf(socket)) ?? new PortConnection(socket, this.limit);
+  }
+
+  private accepted(socket: Socket): void {
+    const key = addressesOf(socket);
+    // The HTTP server announces a socket again after declining an upgrade.
+    if (socket.destroyed || this.byAddress.get(key)?.socket === socket) return;
+    const connection = new PortConnection(socket, this.limit);
+    this.byAddress.set(key, connection);
+    socket.once('close', () => {
+      if (this.byAddress.get(key) === connection) this.byAddress.delete(key);
+      this.limit.closed(connection);
+    });
+    this.limit.opened(connection);
+  }
+}
+
+function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`;
+}

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { FlotillaError } from '../../../src/base/index.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { parseEventId } from '../../../src/event/index.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { ROOT } from '../../support/processes/command-process.js';
+import { scaled } from '../../support/scale.js';
+
+const TIMEOUT_MS = scaled(10_000, 30_000);
+const LOAD_MS = scaled(14_000, 75_000);
+const STREAMS = scaled(8, 100);
+const DISK_BYTES_PER_SECOND = 4 * 2 ** 20;
+const EVENT = { namespace: '/load', data: Buffer.alloc(130 * 1024) };
+/** Four times what the disks can write. */
+const INTERVAL_MS = (1000 * STREAMS * EVENT.data.length) / (4 * DISK_BYTES_PER_SECOND);
+
+/** Produces at a fixed rate without waiting for receipts, and returns the outcomes. */
+async function overload(client: FlotillaClient): Promise<string[]> {
+  const outcomes: Promise<string>[] = [];
+  for (const startMs = performance.now(); outcomes.length < LOAD_MS / INTERVAL_MS; ) {
+    outcomes.push(
+      client.produce(EVENT).then(
+        () => 'OK',
+        ({ code }: FlotillaError) => code,
+      ),
+    );
+    await sleep(Math.max(0, startMs + outcomes.length * INTERVAL_MS - performance.now()));
+  }
+  return await Promise.all(outcomes);
+}
+
+test(
+  'overload that outlasts the client timeout causes refusals and no unknown outcomes',
+  withCluster({ nodes: scaled(1, 3) }, async (cluster, t) => {
+    for (const node of cluster.nodes) {
+      node.program = ['--require', join(ROOT, 'test/support/faults/slow-appends.cjs'), ...node.program];
+      node.environment = { DISK_BYTES_PER_SECOND: String(DISK_BYTES_PER_SECOND) };
+    }
+    await cluster.start();
+    const clients: FlotillaClient[] = [];
+    for (let at = 0; at < STREAMS; at++) {
+      const client = cluster.client({ stream: `s${at}`, timeoutMs: TIMEOUT_MS });
+      await client.createStream(`s${at}`);
+      clients.push(client);
+    }
+    const outcomes = await Promise.all(clients.map(overload));
+    const counts: Record<string, number> = {};
+    for (const code of outcomes.flat()) counts[code] = (counts[code] ?? 0) + 1;
+    t.diagnostic(JSON.stringify(counts));
+    assert.deepEqual(Object.keys(counts).sort(), ['OK', 'TOO_MANY_REQUESTS']);
+    for (const [at, client] of clients.entries()) {
+      const acknowledged = outcomes[at]?.filter((code) => code === 'OK').length ?? 0;
+      const { lastId } = await client.append([{ namespace: '/end', data: '' }]);
+      assert.ok(acknowledged > 0);
+      assert.equal(parseEventId(lastId, 'id').counter, acknowledged + 1, 'no refused event was stored');
+    }
+  }),
+);
