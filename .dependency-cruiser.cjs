@@ -62,7 +62,8 @@ const OWNERS = {
   'prom-client': 'src/telemetry',
   yaml: 'src/node',
   commander: 'cli',
-  'fastest-levenshtein': 'cli',
+  'fastest-levenshtein': '(cli|src/client)',
+  '@bomb.sh/tab': 'cli',
 };
 
 const PRODUCTION = '^(src|cli)/';

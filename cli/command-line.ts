@@ -1,12 +1,14 @@
 import { Command, CommanderError, Option } from 'commander';
 import { VERSION } from '../src/node/config/index.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
+import { addFlagChecks } from './flag-checks.js';
 import { foreignBytesProblem } from './io/foreign-bytes.js';
 import { COMMON_OPTIONS } from './io/options.js';
 import { EXIT, oneLine, reportError, tellError } from './io/output.js';
+import { findSubcommand, withVocabulary } from './vocabulary.js';
 
 /** Each command's module is loaded only when it is needed: starting up is most of a short command's time. */
-export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
+const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   serve: async () => (await import('./server/serve.js')).serveCommand(),
   produce: async () => (await import('./events/produce.js')).produceCommand(),
   backup: async () => (await import('./data/backup.js')).backupCommand(),
@@ -31,7 +33,14 @@ export const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   token: async () => (await import('./auth/token.js')).tokenCommand(),
   context: async () => (await import('./cluster/context.js')).contextCommand(),
   sim: async () => (await import('./server/sim.js')).simCommand(),
+  completion: async () => (await import('./completion.js')).completionCommand(),
 };
+
+export const COMMANDS: typeof DEFINITIONS = Object.fromEntries(
+  Object.entries(DEFINITIONS).map(([name, define]) => [name, async () => withVocabulary(await define())]),
+);
+
+const allCommands = (): Promise<Command[]> => Promise.all(Object.values(COMMANDS).map((make) => make()));
 
 /** What may stand before a command's word: the common options, and what ends a command line early. */
 const EARLY_OPTIONS = [...COMMON_OPTIONS, new Option('-h, --help'), new Option('-V, --version')];
@@ -52,6 +61,7 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
 }
 
 async function dispatch(args: readonly string[]): Promise<number> {
+  if (args[0] === 'complete' && args[1] === '--') return await complete(args.slice(2));
   let found = findCommandWord(args, EARLY_OPTIONS);
   if (found.unknown !== undefined) {
     // Only the server has further options that may stand before its word.
@@ -74,7 +84,7 @@ function wordsFirst(command: Command, { before, after }: Pick<CommandWord, 'befo
   const inner = findCommandWord(after, EARLY_OPTIONS);
   const rest = { before: [...before, ...inner.before], after: inner.after };
   if (inner.word === undefined) return [...rest.before, ...rest.after];
-  const child = command.commands.find((each) => each.name() === inner.word);
+  const child = findSubcommand(command, inner.word);
   return [inner.word, ...(child === undefined ? [...rest.before, ...rest.after] : wordsFirst(child, rest))];
 }
 
@@ -98,6 +108,7 @@ function prepared(command: Command): Command {
     });
   // Names the command in its usage line as it is typed.
   if (command.parent === null) command.name(`flotilla ${command.name()}`);
+  addFlagChecks(command, fullName(command).slice('flotilla '.length), allCommands);
   for (const child of command.commands) prepared(child);
   return command;
 }
@@ -110,6 +121,13 @@ function fullName(command: Command): string {
 async function run(command: Command, args: readonly string[]): Promise<number> {
   await command.parseAsync([...args], { from: 'user' });
   return typeof process.exitCode === 'number' ? process.exitCode : EXIT.success;
+}
+
+async function complete(words: readonly string[]): Promise<number> {
+  const program = new Command('flotilla');
+  for (const command of await allCommands()) program.addCommand(command);
+  await (await import('./completion.js')).complete(program, words);
+  return EXIT.success;
 }
 
 async function help(name?: string): Promise<number> {

@@ -13,7 +13,7 @@ Run \`flotilla COMMAND --help\` to see this reference in a terminal. Without a c
 
 You can set the options of client commands through environment variables: \`--start-after\` becomes
 \`FLOTILLA_CLIENT_START_AFTER\`. Flags override the environment, which overrides the [context](../guides/contexts.md).
-Empty variables are ignored.
+Empty variables are ignored. [Input formats](input.md) covers units, times, file encodings and repeated flags.
 
 | Exit code | Meaning |
 |---|---|
@@ -34,8 +34,8 @@ You can set each option of \`flotilla serve\` in three places, listed from highe
 | Environment variable | \`FLOTILLA_SERVER_DATA_DIR=/data\` | Separate with commas |
 | YAML file named by \`--config\` | \`data-dir: /data\` | Use a list |
 
-Sizes are in bytes unless they end in \`KiB\`, \`MiB\` or \`GiB\`. Durations need a unit: \`ms\`, \`s\`, \`m\`, \`h\` or
-\`d\`. Relative paths start at the working directory. Empty variables are ignored.
+[Input formats](input.md) lists the spellings of sizes, durations and log levels.
+Relative paths start at the working directory. Empty variables are ignored.
 
 If any option is invalid, the node lists each problem with its source and exits with code 2. An unknown YAML key is an
 error, and an unknown \`FLOTILLA_SERVER_\` variable produces a warning.
@@ -83,6 +83,7 @@ function commandSections(command: Command, parent = 'flotilla'): string[] {
   return [
     ...opening,
     `Usage: \`${name} ${command.usage()}\`.${connection}`,
+    command.aliases().length === 0 ? '' : `Aliases: \`${command.aliases().join('`, `')}\`.`,
     table('Argument', argumentRows),
     optionTable(own),
     notesOf(command),

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, durationOrZeroOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult } from '../io/output.js';
 import {
   accountTable,
@@ -51,10 +51,10 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla key list --cluster-key cluster.key';
-  const command = clientCommand('list', 'list API keys without their secrets', help);
-  return command.option('--json', 'print a JSON array').action(async () => {
+  const command = listingCommand('list API keys without their secrets', help);
+  return command.action(async () => {
     const settings = new Settings(command);
-    const keys = await withReader(settings, (client) => client.access.keys());
+    const keys = settings.limited(await withReader(settings, (client) => client.access.keys()));
     if (settings.flag('json')) return await printResult(keys);
     await printResult(accountTable(keys));
   });
@@ -70,20 +70,23 @@ function rotateCommand(): Command {
   const command = clientCommand('rotate', 'replace the secret of an API key and print the new one', ROTATE_HELP)
     .argument('<name>', 'key name')
     .option('--overlap <duration>', 'how long the old secret stays valid (default: 1d)');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = settingsFor(command, name);
-    const overlapMs = settings.parsed('overlap', (text) => (text === '0' ? 0 : durationOf(text)));
+    const overlapMs = settings.parsed('overlap', durationOrZeroOf);
     const secret = await withClient(settings, ({ access }) => access.rotateKey(name, { overlapMs }));
-    await printResult(`${secret}\n`);
+    await printResult(settings.flag('json') ? { name, secret } : `${secret}\n`);
   });
 }
 
 function revokeCommand(): Command {
   const help = 'Example:\n  $ flotilla key revoke shop --cluster-key cluster.key';
   const command = clientCommand('revoke', 'revoke an API key and its tokens', help);
-  return command.argument('<name>', 'key name').action(async (name: string) => {
-    const settings = settingsFor(command, name);
-    await withClient(settings, (client) => client.access.revokeKey(name));
-    await printResult(`Revoked API key ${name}\n`);
-  });
+  return command
+    .argument('<name>', 'key name')
+    .option('--json', 'print the result as JSON')
+    .action(async (name: string) => {
+      const settings = settingsFor(command, name);
+      await withClient(settings, (client) => client.access.revokeKey(name));
+      await printResult(settings.flag('json') ? { name, deleted: true } : `Revoked API key ${name}\n`);
+    });
 }

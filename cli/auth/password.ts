@@ -1,6 +1,7 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { LIMITS } from '../../src/base/index.js';
+import { asUtf8, decodeText } from '../../src/wire/text/index.js';
 import { linesOf, standardInput } from '../events/lines.js';
 import type { Settings } from '../io/options.js';
 
@@ -32,8 +33,8 @@ export async function passwordsOf(settings: Settings, ...options: readonly Passw
 }
 
 async function* linesOfInput(): AsyncGenerator<string, undefined> {
-  for await (const lines of linesOf(standardInput(), 4 * LIMITS.passwordLength))
-    for (const line of lines) yield Buffer.from(line).toString();
+  for await (const lines of linesOf(asUtf8(standardInput(), 'stdin'), 4 * LIMITS.passwordLength))
+    for (const line of lines) yield decodeText(line, 'stdin');
   return undefined;
 }
 

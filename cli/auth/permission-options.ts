@@ -16,7 +16,7 @@ export function addPermissionOptions(command: Command): Command {
     .on('option:stream', (stream: string) => {
       if (streams.add(stream).size > 1) new Settings(command).refuse('stream', 'repeat --on to allow several streams');
     })
-    .option('--allow <actions>', 'comma-separated actions and roles to allow')
+    .option('--allow <actions>', 'comma-separated actions and roles to allow; repeatable', collect)
     .option('--on <stream>', 'limit the permission to this stream; repeatable (default: --stream, or all)', collect)
     .option('-n, --namespace <glob>', 'limit the permission to these namespaces; repeatable (default: all)', collect);
 }
@@ -46,7 +46,7 @@ export function permissionOf(settings: Settings): Permission {
 
 /** A stream from the environment or a context is a default for reads and writes, and does not limit a permission. */
 function streamsOf(settings: Settings): readonly string[] {
-  const on = settings.list('on');
+  const on = settings.list('on')?.flatMap((names) => names.split(','));
   if (!settings.isGiven('stream')) return on ?? [];
   const stream = streamOf(settings);
   if (!settings.isFlagGiven('stream')) {
@@ -59,7 +59,10 @@ function streamsOf(settings: Settings): readonly string[] {
 }
 
 function actionsOf(settings: Settings): Action[] {
-  const words = (settings.text('allow') ?? '').split(',').map((word) => word.trim());
+  const words = (settings.list('allow') ?? [])
+    .join()
+    .split(',')
+    .map((word) => word.trim().toLowerCase());
   const unknown = words.find((word) => !ACTIONS_AND_ROLES.some((each) => each === word));
   if (unknown !== undefined) settings.refuse('allow', `${JSON.stringify(unknown)} is neither an action nor a role`);
   return actionsIn(words);

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { checkAccountName } from '../../src/event/index.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult } from '../io/output.js';
 import { PASSWORD_HELP, passwordOf, passwordsOf } from './password.js';
 import {
@@ -39,22 +39,24 @@ function createCommand(): Command {
   const command = addRateLimitOption(addPermissionOptions(clientCommand('create', 'create a user', CREATE_HELP)))
     .argument('<name>', 'user name')
     .option('--password <password>', 'password of 8 to 256 characters');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = settingsFor(command, name);
     const permission = permissionOf(settings);
     const rateLimits = rateLimitsOf(settings);
     const password = await passwordOf(settings);
-    await withClient(settings, ({ access }) => access.createUser(name, password, [permission], { rateLimits }));
-    await printResult(`Created user ${name}\n`);
+    const user = await withClient(settings, ({ access }) =>
+      access.createUser(name, password, [permission], { rateLimits }),
+    );
+    await printResult(settings.flag('json') ? user : `Created user ${name}\n`);
   });
 }
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla user list --cluster-key cluster.key';
-  const command = clientCommand('list', 'list users', help);
-  return command.option('--json', 'print a JSON array').action(async () => {
+  const command = listingCommand('list users', help);
+  return command.action(async () => {
     const settings = new Settings(command);
-    const users = await withReader(settings, (client) => client.access.users());
+    const users = settings.limited(await withReader(settings, (client) => client.access.users()));
     await printResult(settings.flag('json') ? users : accountTable(users));
   });
 }
@@ -75,7 +77,7 @@ function passwordCommand(): Command {
     .option('--user <name>', 'your user name, if you do not pass a token')
     .option('--password <password>', "the named user's new password, or your current password")
     .option('--new-password <password>', 'your new password, 8 to 256 characters');
-  return command.action(async (name?: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name?: string) => {
     const settings = new Settings(command);
     if (name === undefined) return await changeOwn(settings);
     settings.checkedArgument('name', () => checkAccountName(name, 'name'));
@@ -84,7 +86,7 @@ function passwordCommand(): Command {
         settings.refuse(option, `applies only to your own password, not to that of ${name}`);
     const password = await passwordOf(settings);
     await withClient(settings, (client) => client.access.setPassword(name, password));
-    await printResult(`Changed the password of user ${name}\n`);
+    await printResult(settings.flag('json') ? { name, changed: true } : `Changed the password of user ${name}\n`);
   });
 }
 
@@ -92,7 +94,7 @@ async function changeOwn(settings: Settings): Promise<void> {
   const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));
   const [password = '', newPassword = ''] = await passwordsOf(settings, 'password', 'new-password');
   await withClient(settings, ({ access }) => access.changePassword(password, newPassword, { user }));
-  await printResult('Changed your password\n');
+  await printResult(settings.flag('json') ? { name: user, changed: true } : 'Changed your password\n');
 }
 
 function deleteCommand(): Command {
@@ -101,9 +103,9 @@ function deleteCommand(): Command {
     '<name>',
     'user name',
   );
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = settingsFor(command, name);
     await withClient(settings, (client) => client.access.deleteUser(name));
-    await printResult(`Deleted user ${name}\n`);
+    await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted user ${name}\n`);
   });
 }

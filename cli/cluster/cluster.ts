@@ -37,13 +37,13 @@ function formCommand(): Command {
     'HOST:PORT of a missing node, as shown in the log or on /readyz; repeatable',
     collect,
   );
-  return command.action(async () => {
+  return command.option('--json', 'print the result as JSON').action(async () => {
     const settings = new Settings(command);
     const without = settings.list('without') ?? settings.missing('without');
     const voters = await withClient(settings, (client) =>
       withProgress('waiting for the others to form the cluster', () => client.formCluster(without)),
     );
-    await printResult(`the cluster has formed; voters: ${voters.join(', ')}\n`);
+    await printResult(settings.flag('json') ? { voters } : `the cluster has formed; voters: ${voters.join(', ')}\n`);
   });
 }
 
@@ -59,12 +59,12 @@ function removeCommand(): Command {
     '<actor>',
     'actor id of the member',
   );
-  return command.action(async (actor: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (actor: string) => {
     const settings = new Settings(command);
     const voters = await withClient(settings, (client) =>
       withProgress(`removing actor ${actor}`, () => client.removeMember(actorOf(settings, actor))),
     );
-    await printResult(`actor ${actor} is removed; voters: ${voters.join(', ')}\n`);
+    await printResult(settings.flag('json') ? { voters } : `actor ${actor} is removed; voters: ${voters.join(', ')}\n`);
     note('you can stop the node now; a replacement must start with an empty data directory');
   });
 }
@@ -78,13 +78,14 @@ function transferCommand(): Command {
     '[actor]',
     'actor id of the new leader (default: the most up-to-date member)',
   );
-  return command.action(async (actor: string | undefined) => {
+  return command.option('--json', 'print the result as JSON').action(async (actor: string | undefined) => {
     const settings = new Settings(command);
     const to = actor === undefined ? undefined : actorOf(settings, actor);
     const leader = await withClient(settings, (client) =>
       withProgress('transferring leadership', () => client.transferLeadership(to)),
     );
-    await printResult(leader === undefined ? 'leadership was transferred\n' : `actor ${leader} is the leader\n`);
+    const text = leader === undefined ? 'leadership was transferred\n' : `actor ${leader} is the leader\n`;
+    await printResult(settings.flag('json') ? { leader: leader ?? null } : text);
   });
 }
 
@@ -99,18 +100,20 @@ function drainCommand(): Command {
   const command = clientCommand('drain', 'move all leadership away from a cluster member', DRAIN_HELP)
     .argument('<actor>', 'actor id of the member')
     .option('--end', 'allow the member to lead again');
-  return command.action(async (text: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (text: string) => {
     const settings = new Settings(command);
     const actor = actorOf(settings, text);
     if (settings.flag('end')) {
       await withClient(settings, (client) => client.endDrain(actor));
-      await printResult(`actor ${actor} may lead again\n`);
+      await printResult(settings.flag('json') ? { actorId: actor, drained: false } : `actor ${actor} may lead again\n`);
       return;
     }
     const led = await withClient(settings, (client) =>
       withProgress(`transferring leadership away from actor ${actor}`, () => client.drainMember(actor)),
     );
-    await printResult(`actor ${actor} is drained\n`);
+    await printResult(
+      settings.flag('json') ? { actorId: actor, drained: true, ledStreams: led } : `actor ${actor} is drained\n`,
+    );
     if (led.length > 0) note(`it still leads these streams, because no other member can: ${led.join(', ')}`);
   });
 }

@@ -1,9 +1,10 @@
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { messageOf } from '../../src/base/index.js';
 import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
 import { warn } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
 
 /** Those of which a value is a path. */
 const FILES: ReadonlySet<string> = new Set(['ca', 'cluster-key']);
@@ -19,7 +20,7 @@ export async function readContexts(): Promise<(Contexts & { readonly text: strin
   const path = contextFilePath();
   let text: string;
   try {
-    text = readFileSync(path, 'utf8');
+    text = readTextFile(path);
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw error;

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { loadContexts } from '../../src/node/config/index.js';
+import { type Contexts, loadContexts } from '../../src/node/config/index.js';
+import { Settings } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { contextFilePath, listed, readContexts } from './context-file.js';
 
@@ -28,40 +29,84 @@ Example:
 /** `flotilla context …`: clusters by name. */
 export function contextCommand(): Command {
   return new Command('context')
-    .description('list and select saved connection settings')
+    .description('list, show, select and delete saved connection settings')
     .addCommand(listCommand())
-    .addCommand(useCommand());
+    .addCommand(showCommand())
+    .addCommand(useCommand())
+    .addCommand(deleteCommand());
+}
+
+function subcommand(name: string, description: string): Command {
+  return new Command(name)
+    .description(description)
+    .option('--json', 'print the result as JSON')
+    .addHelpText('after', HELP);
+}
+
+/** A context without its secrets. */
+interface Summary {
+  readonly name: string;
+  readonly current: boolean;
+  readonly host: string;
+  readonly stream: string;
+}
+
+function summariesOf(contexts: Contexts | undefined): Summary[] {
+  return [...(contexts?.byName ?? [])].map(([name, context]) => ({
+    name,
+    current: name === contexts?.current,
+    host: context.get('host') ?? 'localhost',
+    stream: context.get('stream') ?? 'default',
+  }));
+}
+
+function textOf(summaries: readonly Summary[]): string {
+  const rows = summaries.map(({ name, current, host, stream }) => [current ? '*' : '', name, host, stream]);
+  return tableOf([['', 'NAME', 'HOST', 'STREAM'], ...rows]);
+}
+
+/** Returns a context and the text of the file that defines it. */
+async function find(name: string): Promise<{ summary: Summary; text: string }> {
+  const contexts = await readContexts();
+  const summary = summariesOf(contexts).find((each) => each.name === name);
+  if (contexts !== undefined && summary !== undefined) return { summary, text: contexts.text };
+  throw new Error(
+    `${contextFilePath()} has no context ${JSON.stringify(name)}${listed(contexts?.byName ?? new Map())}`,
+  );
 }
 
 function listCommand(): Command {
-  return new Command('list')
-    .description('list contexts without their secrets; * marks the current one')
-    .addHelpText('after', HELP)
-    .action(async () => {
-      const { current, byName } = (await readContexts()) ?? { current: undefined, byName: new Map() };
-      const rows = [...byName].map(([name, context]) => [
-        name === current ? '*' : '',
-        name,
-        context.get('host') ?? 'localhost',
-        context.get('stream') ?? 'default',
-      ]);
-      await printResult(tableOf([['', 'NAME', 'HOST', 'STREAM'], ...rows]));
-    });
+  const command = subcommand('list', 'list contexts without their secrets; * marks the current one');
+  return command.option('-l, --limit <number>', 'maximum number of entries (0 for no limit)').action(async () => {
+    const settings = new Settings(command);
+    const summaries = settings.limited(summariesOf(await readContexts()));
+    await printResult(settings.flag('json') ? summaries : textOf(summaries));
+  });
+}
+
+function showCommand(): Command {
+  const command = subcommand('show', 'show a context without its secrets').argument('<name>', 'context name');
+  return command.action(async (name: string) => {
+    const { summary } = await find(name);
+    await printResult(new Settings(command).flag('json') ? summary : textOf([summary]));
+  });
 }
 
 function useCommand(): Command {
-  return new Command('use')
-    .description('set the current context')
-    .argument('<name>', 'context name')
-    .addHelpText('after', HELP)
-    .action(async (name: string) => {
-      const path = contextFilePath();
-      const contexts = await readContexts();
-      if (contexts?.byName.has(name) !== true)
-        throw new Error(`${path} has no context ${JSON.stringify(name)}${listed(contexts?.byName ?? new Map())}`);
-      const { withCurrentContext } = await loadContexts();
-      // In place: the file may be a link into a folder of such files, and keeps its permissions.
-      writeFileSync(path, withCurrentContext(contexts.text, name));
-      await printResult(`Switched to context ${name}\n`);
-    });
+  const command = subcommand('use', 'set the current context').argument('<name>', 'context name');
+  return command.action(async (name: string) => {
+    const { withCurrentContext } = await loadContexts();
+    // Written in place, which keeps the file's permissions and a symbolic link to it.
+    writeFileSync(contextFilePath(), withCurrentContext((await find(name)).text, name));
+    await printResult(new Settings(command).flag('json') ? { name, current: true } : `Switched to context ${name}\n`);
+  });
+}
+
+function deleteCommand(): Command {
+  const command = subcommand('delete', 'delete a context').argument('<name>', 'context name');
+  return command.action(async (name: string) => {
+    const { withoutContext } = await loadContexts();
+    writeFileSync(contextFilePath(), withoutContext((await find(name)).text, name));
+    await printResult(new Settings(command).flag('json') ? { name, deleted: true } : `Deleted context ${name}\n`);
+  });
 }

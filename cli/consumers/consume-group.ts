@@ -4,11 +4,12 @@ import { type EventStyle, printerFor } from '../events/event-printer.js';
 import type { Settings } from '../io/options.js';
 import { EXIT, type Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
+import { warnIfExisting } from './group-start.js';
 
 /** Where and in which order a group reads is the group's business: only where it begins can be said … */
 const OTHERS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
 /** … by one of these. */
-const STARTS = ['start-after', 'since', 'from-now'];
+export const STARTS = ['start', 'start-after', 'since', 'from-now'];
 
 /** What a member is to do with the events of its group. */
 export interface MemberJob
@@ -16,6 +17,8 @@ export interface MemberJob
     Pick<ReadOptions, 'startAfter' | 'since' | 'fromNow'>,
     EventStyle {
   readonly tail: boolean;
+  /** A flag names a start position. */
+  readonly hasStart?: boolean;
   /** End after so many events; 0: no limit. */
   readonly limit?: number | undefined;
 }
@@ -27,6 +30,7 @@ export function refuseBoundsOfReads(settings: Settings): void {
   for (const name of OTHERS)
     if (settings.isFlagGiven(name))
       settings.refuse(name, 'a consumer group tracks its own position; change it with "flotilla group reset"');
+  if (settings.isFlagGiven('non-durable')) settings.refuse('non-durable', 'consumer groups receive only stored events');
   const [, second] = STARTS.filter((name) => settings.isFlagGiven(name));
   if (second !== undefined) settings.refuse(second, 'a consumer group has one start position; specify only one');
 }
@@ -46,6 +50,7 @@ export async function runMember(client: FlotillaClient, name: string, job: Membe
   }, interruptedCode);
   const { glob, exclude, type, where, ignoreCase } = job;
   const group = client.group(name, { glob, exclude, type, where, ignoreCase, start: startOf(job) });
+  if (job.hasStart === true) await warnIfExisting(group);
   const print = printerFor(job, output);
   let left = job.limit || Number.POSITIVE_INFINITY;
   const member = group.run(

@@ -5,18 +5,23 @@ import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { escapeControlsInJson, Output, oneLine, printResult } from '../io/output.js';
 
+/** A webhook is a consumer group too, so both families share some commands. */
+export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
+
+export type Family = keyof typeof NOUNS;
+
 /** `flotilla group parked …`: events that the members of a group could not deal with. */
-export function parkedCommand(): Command {
+export function parkedCommand(family: Family = 'group'): Command {
   return new Command('parked')
     .description('list, replay and drop parked events')
-    .addCommand(listCommand())
-    .addCommand(unparkCommand('replay'))
-    .addCommand(unparkCommand('drop'));
+    .addCommand(listCommand(family))
+    .addCommand(unparkCommand(family, 'replay'))
+    .addCommand(unparkCommand(family, 'drop'));
 }
 
-function selectingCommand(word: string, description: string, help: string): Command {
-  return clientCommand(word, description, help)
-    .argument('<name>', 'consumer group name')
+function selectingCommand(family: Family, word: string, description: string, help: string): Command {
+  return clientCommand(word, description, help.replaceAll('flotilla group', `flotilla ${family}`))
+    .argument('<name>', `${NOUNS[family]} name`)
     .option('--glob <glob>', 'select events by their original namespace; repeatable (default: all)', collect)
     .option('-l, --limit <number>', 'maximum number of events, earliest parked first (default: no limit)');
 }
@@ -26,10 +31,10 @@ namespace and the reason. --json also includes the data.
 
 Examples:
   $ flotilla group parked list billing
-  $ flotilla group parked list billing --glob '/orders/**' --json`;
+  $ flotilla group parked list billing -n '/orders/**' --json`;
 
-function listCommand(): Command {
-  const command = selectingCommand('list', 'list parked events, earliest parked first', LIST_HELP);
+function listCommand(family: Family): Command {
+  const command = selectingCommand(family, 'list', 'list parked events, earliest parked first', LIST_HELP);
   command.option('--json', 'print one JSON object per event');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
@@ -60,7 +65,7 @@ function jsonOf({ event, ...parked }: ParkedEvent, isTerminal: boolean): string 
 
 const UNPARKING = {
   replay: {
-    description: 'redeliver parked events to their consumer group',
+    description: 'redeliver parked events',
     help: 'Events are unparked and queued atomically, with their attempt counts reset.',
     would: 'Would replay',
     done: 'Replayed',
@@ -75,12 +80,13 @@ const UNPARKING = {
   },
 } as const;
 
-function unparkCommand(word: keyof typeof UNPARKING): Command {
+function unparkCommand(family: Family, word: keyof typeof UNPARKING): Command {
   const { description, help, would, done, method } = UNPARKING[word];
-  const examples = ['billing', "billing --glob '/orders/**' --dry-run"]
+  const examples = ['billing', "billing -n '/orders/**' --dry-run"]
     .map((rest) => `\n  $ flotilla group parked ${word} ${rest}`)
     .join('');
   const command = selectingCommand(
+    family,
     word,
     description,
     `${help}
@@ -89,13 +95,17 @@ If the outcome is unknown (exit code 4), you can safely run the command again.
 Examples:${examples}`,
   );
   command.option('--dry-run', 'count the events without changing anything');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     const dryRun = settings.flag('dry-run');
     const selection = { ...(await selectionOf(settings, name)), dryRun };
     const run = dryRun ? withReader : withClient;
     const count = await run(settings, (client) => client.group(name)[method](selection));
-    await printResult(`${dryRun ? would : done} ${count} ${count === 1 ? 'event' : 'events'} of group ${name}\n`);
+    await printResult(
+      settings.flag('json')
+        ? { count, dryRun }
+        : `${dryRun ? would : done} ${count} ${count === 1 ? 'event' : 'events'} of ${family} ${name}\n`,
+    );
   });
 }
 

@@ -1,17 +1,31 @@
-import type { GroupStart } from '../../src/client/index.js';
+import { FlotillaError, findWord } from '../../src/base/index.js';
+import type { ConsumerGroup, GroupStart } from '../../src/client/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
+import { warn } from '../io/output.js';
 
 /** An id has a dot, or more digits than a time. */
 const LIKE_AN_ID = /^(?=.*\.|\d{21})[\d.]+$/;
 
 /** Where a group begins, as it is typed: `beginning`, `end`, an event's id, or a time as `--since` takes it. */
 export function parseGroupStart(text: string, nowMs = Date.now()): GroupStart {
-  if (text === 'beginning' || text === 'end') return text;
+  if (findWord(['beginning', 'earliest'], text)) return 'beginning';
+  if (findWord(['end', 'latest', 'now'], text)) return 'end';
   if (LIKE_AN_ID.test(text)) {
     parseEventId(text, 'id');
     return { after: text };
   }
-  if (/^\d/.test(text)) return { since: new Date(parsePointInTime(text, nowMs)) };
+  if (/\d/.test(text)) return { since: new Date(parsePointInTime(text, nowMs)) };
   throw new Error(`${JSON.stringify(text)} is not a valid position; use beginning, end, an event id or a time`);
+}
+
+/** A start position applies only to a new consumer group. */
+export async function warnIfExisting(group: ConsumerGroup): Promise<void> {
+  try {
+    await group.info();
+  } catch (error) {
+    if (error instanceof FlotillaError && ['NOT_FOUND', 'PERMISSION_DENIED'].includes(error.code)) return;
+    throw error;
+  }
+  warn(`consumer group ${group.name} exists and keeps its position; to move it, use "flotilla group reset"`);
 }

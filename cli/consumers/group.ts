@@ -3,10 +3,10 @@ import { LIMITS } from '../../src/base/index.js';
 import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
-import { parkedCommand } from './group-parked.js';
-import { parseGroupStart } from './group-start.js';
+import { type Family, NOUNS, parkedCommand } from './group-parked.js';
+import { parseGroupStart, warnIfExisting } from './group-start.js';
 
 /** `flotilla group …`: consumer groups, whose members share the events of a stream. */
 export function groupCommand(): Command {
@@ -48,7 +48,7 @@ const SETTINGS = [
 async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start'>> {
   return {
     ...(await filterOf(settings)),
-    order: settings.parsed('order', orderOf),
+    order: settings.word('order', ORDERS),
     ackTimeoutMs: settings.parsed('ack-timeout', durationOf),
     maxDeliveries: settings.integer('max-deliveries', 1, 1_000_000),
     backoffMs: settings.parsed('backoff', durationOf),
@@ -78,18 +78,19 @@ function createCommand(): Command {
     const settings = new Settings(command);
     const start = settings.parsed('start', (text) => parseGroupStart(text));
     const options = { ...(await settingsOf(settings)), start };
-    await change(settings, name, (client) => client.group(name, options).create());
+    await change(settings, name, async (client) => {
+      const group = client.group(name, options);
+      if (settings.isFlagGiven('start')) await warnIfExisting(group);
+      return await group.create();
+    });
   });
 }
 
 function listCommand(): Command {
-  const command = clientCommand('list', "list a stream's consumer groups", 'Example:\n  $ flotilla group list').option(
-    '--json',
-    'print a JSON array',
-  );
+  const command = listingCommand("list a stream's consumer groups", 'Example:\n  $ flotilla group list');
   return command.action(async () => {
     const settings = new Settings(command);
-    const groups = await withReader(settings, (client) => client.groups());
+    const groups = settings.limited(await withReader(settings, (client) => client.groups()));
     const rows = groups.map((group) => [group.name, ...Object.values(figuresOf(group))]);
     const titles = ['group', ...FIGURES].map((title) => title.toUpperCase());
     await printResult(settings.flag('json') ? groups : tableOf([titles, ...rows]));
@@ -156,9 +157,10 @@ Examples:
   $ flotilla group reset billing --to 12345.1
   $ flotilla group reset billing --to 2h`;
 
-function resetCommand(): Command {
-  const command = clientCommand('reset', 'move a consumer group to another position', RESET_HELP)
-    .argument('<name>', 'consumer group name')
+export function resetCommand(family: Family = 'group'): Command {
+  const help = RESET_HELP.replaceAll('flotilla group', `flotilla ${family}`);
+  const command = clientCommand('reset', `move a ${NOUNS[family]} to another position`, help)
+    .argument('<name>', `${NOUNS[family]} name`)
     .option('--to <where>', 'new position: beginning, end, an event id or a time')
     .option('--json', 'print the consumer group as JSON');
   return command.action(async (name: string) => {
@@ -174,11 +176,11 @@ function deleteCommand(): Command {
     'delete a consumer group and disconnect its consumers',
     'Example:\n  $ flotilla group delete billing',
   ).argument('<name>', 'consumer group name');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
     await withClient(settings, (client) => client.group(name).delete());
-    await printResult(`Deleted group ${name}\n`);
+    await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted group ${name}\n`);
   });
 }
 
@@ -212,7 +214,4 @@ function checkName(settings: Settings, name: string): void {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
 }
 
-export function orderOf(text: string): NonNullable<GroupOptions['order']> {
-  if (text === 'namespace' || text === 'all' || text === 'none') return text;
-  throw new Error(`${JSON.stringify(text)} is not namespace, all or none`);
-}
+export const ORDERS = ['namespace', 'all', 'none'] as const;

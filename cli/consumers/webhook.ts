@@ -3,9 +3,18 @@ import { LIMITS } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
+import {
+  clientCommand,
+  durationOf,
+  durationOrZeroOf,
+  listingCommand,
+  Settings,
+  withClient,
+  withReader,
+} from '../io/options.js';
 import { oneLine, printResult, tableOf } from '../io/output.js';
-import { orderOf } from './group.js';
+import { ORDERS, resetCommand } from './group.js';
+import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
 
 /** `flotilla webhook …`: sends the events of a stream to a URL. */
@@ -21,7 +30,9 @@ export function webhookCommand(): Command {
     .addCommand(pauseCommand())
     .addCommand(resumeCommand())
     .addCommand(rotateSecretCommand())
-    .addCommand(deleteCommand());
+    .addCommand(resetCommand('webhook'))
+    .addCommand(deleteCommand())
+    .addCommand(parkedCommand('webhook'));
 }
 
 /** What `create` and `set` take. */
@@ -56,13 +67,13 @@ const SETTINGS = [
 async function settingsOf(settings: Settings): Promise<WebhookChanges> {
   return {
     ...(await filterOf(settings)),
-    order: settings.parsed('order', orderOf),
-    format: settings.parsed('format', (text) => oneOf(text, ['json', 'cloudevents'])),
+    order: settings.word('order', ORDERS),
+    format: settings.word('format', ['json', 'cloudevents']),
     timeoutMs: settings.parsed('timeout', durationOf),
     maxDeliveries: settings.integer('max-deliveries', 1, 1_000_000),
     backoffMs: settings.parsed('backoff', durationOf),
     backoffMaxMs: settings.parsed('backoff-max', durationOf),
-    onUndeliverable: settings.parsed('on-undeliverable', (text) => oneOf(text, ['park', 'pause'])),
+    onUndeliverable: settings.word('on-undeliverable', ['park', 'pause']),
     maxRedirects: settings.integer('max-redirects', 0, LIMITS.webhookRedirects),
     maxPerMinute: settings.integer('max-per-minute', 0, LIMITS.webhookPerMinuteMax),
   };
@@ -78,11 +89,15 @@ Example:
 function createCommand(): Command {
   const command = addSettings(clientCommand('create', 'create a webhook', CREATE_HELP))
     .argument('<name>', 'webhook name')
-    .argument('<url>', 'target URL')
+    .argument('[url]', 'target URL')
+    .option('--url <url>', 'same as the argument')
     .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
     .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)');
-  return command.action(async (name: string, url: string) => {
+  return command.action(async (name: string, argument?: string) => {
     const settings = new Settings(command);
+    if (argument !== undefined && settings.isFlagGiven('url'))
+      settings.refuse('url', 'the argument already gives a URL');
+    const url = argument ?? settings.text('url') ?? settings.fail("missing required argument 'url'");
     const start = settings.parsed('start', (text) => parseGroupStart(text));
     const options = { ...(await settingsOf(settings)), url, start, secret: settings.text('secret') };
     checkName(settings, name);
@@ -94,10 +109,10 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla webhook list';
-  const command = clientCommand('list', "list a stream's webhooks", help).option('--json', 'print a JSON array');
+  const command = listingCommand("list a stream's webhooks", help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const webhooks = await withReader(settings, (client) => client.webhooks());
+    const webhooks = settings.limited(await withReader(settings, (client) => client.webhooks()));
     if (settings.flag('json')) return await printResult(webhooks);
     const rows = webhooks.map((webhook) => [
       webhook.name,
@@ -188,12 +203,12 @@ Example:
 function attemptsCommand(): Command {
   const command = clientCommand('attempts', 'list recent delivery attempts, newest first', ATTEMPTS_HELP)
     .argument('<name>', 'webhook name')
-    .option('-l, --limit <number>', 'maximum number of attempts to list (default: 50)')
+    .option('-l, --limit <number>', 'maximum number of attempts to list, or 0 for all (default: 50)')
     .option('--json', 'print a JSON array');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
-    const limit = settings.integer('limit', 1, LIMITS.webhookAttempts) ?? 50;
+    const limit = settings.integer('limit', 0, LIMITS.webhookAttempts) ?? 50;
     const attempts = await withReader(settings, (client) => client.webhook(name).attempts({ limit }));
     await printResult(settings.flag('json') ? attempts : attempts.map((each) => `${lineOf(each)}\n`).join(''));
   });
@@ -214,24 +229,24 @@ function rotateSecretCommand(): Command {
     .argument('<name>', 'webhook name')
     .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)')
     .option('--overlap <duration>', 'how long to keep signing with old secrets; 0 to stop now (default: 1d)');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
     const secret = settings.text('secret');
-    const overlapMs = settings.parsed('overlap', (text) => (text === '0' ? 0 : durationOf(text)));
+    const overlapMs = settings.parsed('overlap', durationOrZeroOf);
     const rotated = await withClient(settings, (client) => client.webhook(name).rotateSecret({ secret, overlapMs }));
-    await printResult(`${rotated}\n`);
+    await printResult(settings.flag('json') ? { name, secret: rotated } : `${rotated}\n`);
   });
 }
 
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla webhook delete shop';
   const command = clientCommand('delete', 'delete a webhook', help).argument('<name>', 'webhook name');
-  return command.action(async (name: string) => {
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
     await withClient(settings, (client) => client.webhook(name).delete());
-    await printResult(`Deleted webhook ${name}\n`);
+    await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted webhook ${name}\n`);
   });
 }
 
@@ -268,10 +283,4 @@ function rowsOf(webhook: WebhookInfo): string[][] {
 
 function checkName(settings: Settings, name: string): void {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
-}
-
-function oneOf<Word extends string>(text: string, words: readonly Word[]): Word {
-  const found = words.find((word) => word === text);
-  if (found !== undefined) return found;
-  throw new Error(`${JSON.stringify(text)} is not ${words.join(' or ')}`);
 }

@@ -3,7 +3,8 @@ import { FlotillaError } from '../../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
-import { refuseBoundsOfReads, runMember } from '../consumers/consume-group.js';
+import { refuseBoundsOfReads, runMember, STARTS } from '../consumers/consume-group.js';
+import { parseGroupStart } from '../consumers/group-start.js';
 import { addFilterOptions, filterOf, refuseFilter } from '../io/filter-options.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn } from '../io/output.js';
@@ -31,10 +32,11 @@ event timestamps, does not go backwards.
 With -g, a new consumer group starts at -s, --since or --from-now, or else at the first
 event. An existing one keeps its position and filter, and a different filter is an error.`;
 
-/** `flotilla consume`: events to stdout. */
-export function consumeCommand(): Command {
-  const command = addFilterOptions(clientCommand('consume', 'read events and print them', HELP))
+/** The filter and range options that consume and export share. */
+export function addReadOptions(command: Command): Command {
+  return addFilterOptions(command)
     .option('--channel <name>', 'use a saved filter instead of the filter options')
+    .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
     .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
     .option('--start-at <id>', 'start at this id, inclusive')
     .option('--end-before <id>', 'end before this id')
@@ -44,22 +46,35 @@ export function consumeCommand(): Command {
     .option('--backwards', 'read the newest events first')
     .option('--last <number>', 'start with the last N matching events')
     .option('--latest', 'read only the newest event of each namespace')
+    .option('-l, --limit <number>', 'maximum number of events (0 for no limit)');
+}
+
+/** `flotilla consume`: events to stdout. */
+export function consumeCommand(): Command {
+  const command = addReadOptions(clientCommand('consume', 'read events and print them', HELP))
     .option('--from-now', 'skip existing events; requires -t')
-    .option('-l, --limit <number>', 'maximum number of events (0 for no limit)')
     .option('-t, --tail', 'keep waiting for new events')
     .option('--non-durable', 'also receive non-durable events, which have no id; requires -t')
     .option('--json', 'print one JSON object per event')
     .option('-g, --group <name>', 'join this consumer group and acknowledge the printed events');
   return command.action(async () => {
     const settings = new Settings(command);
-    const job = await jobOf(settings);
+    const job = await jobOf(settings, {
+      tail: settings.flag('tail'),
+      fromNow: settings.flag('from-now'),
+      nonDurable: settings.flag('non-durable'),
+      json: settings.flag('json'),
+      verbose: settings.flag('verbose'),
+    });
     const group = settings.checkedText('group', (text) => checkGroupName(text, 'group'));
     if (group !== undefined) refuseBoundsOfReads(settings);
-    if (job.channel !== undefined) refuseFilter(settings);
     if (job.channel !== undefined && group !== undefined)
       settings.refuse('channel', 'cannot be combined with a consumer group, which has its own filter');
+    const hasStart = STARTS.some((name) => settings.isFlagGiven(name));
     process.exitCode = await withReader(settings, (client) =>
-      group === undefined ? runConsume(client, job, new Output()) : runMember(client, group, job, new Output()),
+      group === undefined
+        ? runConsume(client, job, new Output())
+        : runMember(client, group, { ...job, hasStart }, new Output()),
     );
   });
 }
@@ -72,7 +87,7 @@ export interface ConsumeJob
 }
 
 /** What is to be read; a wrong command line ends here. */
-async function jobOf(settings: Settings): Promise<ConsumeJob> {
+export async function jobOf(settings: Settings, mode: ConsumeJob): Promise<ConsumeJob> {
   const idOf = (name: string): string | undefined => settings.checkedText(name, (text) => parseEventId(text, name));
   const nowMs = Date.now();
   const job = {
@@ -88,14 +103,23 @@ async function jobOf(settings: Settings): Promise<ConsumeJob> {
     limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
     last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
     latest: settings.flag('latest'),
-    tail: settings.flag('tail'),
-    fromNow: settings.flag('from-now'),
-    nonDurable: settings.flag('non-durable'),
-    json: settings.flag('json'),
-    verbose: settings.flag('verbose'),
+    ...mode,
+    ...startOf(settings, mode),
   };
   refuseContradictions(settings, job);
+  if (job.channel !== undefined) refuseFilter(settings);
   return job;
+}
+
+/** FLOTILLA_CLIENT_START is meant for new consumer groups, so only the flag counts here. */
+function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<ConsumeJob> {
+  const start = settings.isFlagGiven('start') ? settings.parsed('start', parseGroupStart) : undefined;
+  if (start === undefined) return {};
+  if (fromNow || ['start-after', 'start-at', 'since'].some((name) => settings.isGiven(name)))
+    settings.refuse('start', 'specify only one start position');
+  if (start === 'end' && !tail) settings.refuse('start', 'the end is a start position only for consume --tail');
+  if (typeof start === 'string') return { fromNow: start === 'end' };
+  return 'after' in start ? { startAfter: start.after } : start;
 }
 
 /** A node refuses these too; here they are a wrong command line. */
@@ -129,9 +153,10 @@ export async function runConsume(client: FlotillaClient, job: ConsumeJob, output
     interrupted = true;
     stop.abort();
   }, interruptedCode);
-  const print = printerFor(job, output);
+  const { json, verbose, ...options } = job;
+  const print = printerFor({ json, verbose }, output);
   try {
-    for await (const events of client.readBatches({ ...job, signal: stop.signal, ...notices(job) })) {
+    for await (const events of client.readBatches({ ...options, signal: stop.signal, ...notices(job) })) {
       for (const event of events) {
         const pending = print(event);
         if (pending !== undefined) await pending;

@@ -1,21 +1,15 @@
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { actorId, type Counter, counter, firstWhere, LIMITS } from '../../src/base/index.js';
+import { actorId, type Counter, counter, finish, firstWhere, LIMITS } from '../../src/base/index.js';
 import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import {
-  checkNewEvent,
-  compileGlob,
-  type EventId,
-  formatEventId,
-  type Glob,
-  type NewEvent,
-} from '../../src/event/index.js';
-import { exportedEventFromJson } from '../../src/wire/index.js';
+import { checkNewEvent, type EventId, formatEventId, type NewEvent } from '../../src/event/index.js';
+import { compileFilter, type ExportedEvent, exportedEventFromJson, type Filter } from '../../src/wire/index.js';
+import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
 import { isCallFull, LineCalls } from './line-calls.js';
-import { bytesUntil, JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines } from './lines.js';
+import { JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines, textUntil } from './lines.js';
 
 const HELP = `Events get new ids and timestamps. To preserve them, use "flotilla backup" instead.
 If an import fails, it reports the last imported line.
@@ -31,16 +25,18 @@ Examples:
 
 /** `flotilla import`: events of an export into a stream. */
 export function importCommand(): Command {
-  const command = clientCommand('import', 'append events from an export', HELP)
+  const command = addFilterOptions(clientCommand('import', 'append events from an export', HELP))
     .argument('[file]', 'file of JSON lines, or - for stdin (default: stdin)')
-    .option('-n, --namespace <glob>', 'import only matching namespaces')
     .option('--keep-parents', 'keep parent ids unchanged')
-    .option('--dry-run', 'validate the input without appending');
+    .option('--dry-run', 'validate the input without appending')
+    .option('--json', 'print the result as JSON');
   return command.action(async (path: string | undefined) => {
     const settings = new Settings(command);
+    const { glob: globs, type: types, ...terms } = await filterOf(settings);
     const job = {
       source: await openInput(path === '-' ? undefined : path),
-      glob: settings.parsed('namespace', (text) => compileGlob(text, 'glob')),
+      filter: compileFilter({ globs, types, ...terms }),
+      json: settings.flag('json'),
       keepParents: settings.flag('keep-parents'),
     };
     // Like produce it stays with the node that it was pointed at.
@@ -54,14 +50,9 @@ export function importCommand(): Command {
 /** What `flotilla import` was asked for. */
 export interface ImportJob {
   readonly source: Readable;
-  readonly glob: Glob | undefined;
+  readonly filter: Filter;
+  readonly json: boolean;
   readonly keepParents: boolean;
-}
-
-/** What a line of an export holds. */
-interface ExportedEvent {
-  readonly id: EventId | undefined;
-  readonly event: NewEvent;
 }
 
 /**
@@ -116,19 +107,19 @@ class ImportRun {
       note(`interrupted: ${this.calls.soFar()}`);
       return EXIT.interrupted;
     }
-    await printResult(
-      this.client === undefined ? `${this.imported} events can be imported\n` : `Imported ${this.imported} events\n`,
-    );
+    const dryRun = this.client === undefined;
+    const text = dryRun ? `${this.imported} events can be imported\n` : `Imported ${this.imported} events\n`;
+    await printResult(this.job.json ? { count: this.imported, dryRun } : text);
     return EXIT.success;
   }
 
   private async importAll(): Promise<void> {
-    const lines = linesOf(bytesUntil(this.stop.signal, this.job.source), JSON_LINE_BYTES);
+    const lines = linesOf(textUntil(this.stop.signal, this.job.source), JSON_LINE_BYTES);
     let refusal: unknown;
     for await (const some of untilFailure(readLines(lines, exportedEventOf), (error) => (refusal = error))) {
       for (const line of some) {
         if (this.stop.signal.aborted) return;
-        if (this.job.glob?.matches(line.value.event.namespace) !== false) await this.add(line);
+        if (isSelected(this.job.filter, line.value)) await this.add(line);
       }
     }
     if (!this.stop.signal.aborted) await this.send();
@@ -186,6 +177,16 @@ async function* untilFailure<Value>(
   } catch (error) {
     onFailure(error);
   }
+}
+
+function isSelected({ namespaces, condition }: Filter, { event, timestamp }: ExportedEvent): boolean {
+  if (!namespaces.matches(event.namespace)) return false;
+  if (condition === undefined) return true;
+  // No term looks at the id.
+  const id = { counter: counter(1), actor: actorId(1) };
+  const { namespace, parentId, type, contentType, metadata, data } = event;
+  const timestampMs = Date.parse(String(timestamp));
+  return finish(condition({ id, timestampMs, namespace, parentId, type, contentType, metadata, data }));
 }
 
 function exportedEventOf(line: Uint8Array, field: string): ExportedEvent | undefined {

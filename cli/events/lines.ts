@@ -2,7 +2,8 @@ import { createReadStream, fstatSync, open } from 'node:fs';
 import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
-import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
+import { asUtf8 } from '../../src/wire/text/index.js';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -35,8 +36,12 @@ export function standardInput(): Readable {
   return kind.isDirectory() || kind.isBlockDevice() ? createReadStream('', { fd: 0 }) : process.stdin;
 }
 
-/** The bytes of a source, until its end or the signal. */
-export async function* bytesUntil(signal: AbortSignal, source: Readable): AsyncGenerator<Uint8Array> {
+/** The text of a source as UTF-8, until its end or the signal. */
+export function textUntil(signal: AbortSignal, source: Readable): AsyncGenerator<Uint8Array> {
+  return asUtf8(bytesUntil(signal, source), 'input');
+}
+
+async function* bytesUntil(signal: AbortSignal, source: Readable): AsyncGenerator<Uint8Array> {
   // A failure comes out of the iteration.
   const ahead = pipeline(source, new PassThrough({ readableHighWaterMark: READ_AHEAD_BYTES }), () => undefined);
   try {
@@ -127,7 +132,11 @@ export function jsonText(line: Uint8Array, field: string): string | undefined {
   try {
     text = utf8.decode(line);
   } catch (error) {
-    throw new FlotillaError('INVALID_ARGUMENT', `${field}: is not UTF-8`, { cause: error });
+    throw new FlotillaError('INVALID_ARGUMENT', `${field}: is not UTF-8; save the input as UTF-8`, { cause: error });
+  }
+  if (/^\s*(?:\[|\{\s*$)/.test(text)) {
+    const [form, filter] = text.includes('[') ? ['a JSON array', "'.[]'"] : ['indented JSON', '.'];
+    throw invalidArgument(`${field}: expected one event per line, not ${form}; convert it with: jq -c ${filter}`);
   }
   return text.trim() === '' ? undefined : text;
 }

@@ -14,12 +14,18 @@ Examples:
 export function namespacesCommand(): Command {
   const command = clientCommand('namespaces', 'list namespaces with their event counts and first and last ids', HELP)
     .argument('[glob]', 'namespaces to list (default: all except system namespaces)')
+    .option('-n, --namespace <glob>', 'same as the argument')
     .option('--after <namespace>', 'start after this namespace')
     .option('-l, --limit <number>', 'maximum number of namespaces (0 for no limit)')
     .option('--json', 'print one JSON object per namespace');
-  return command.action(async (glob: string | undefined) => {
+  return command.action(async (argument: string | undefined) => {
     const settings = new Settings(command);
-    if (glob !== undefined) settings.checkedArgument('glob', () => compileGlob(glob, 'glob'));
+    if (argument !== undefined) {
+      if (settings.isFlagGiven('namespace'))
+        settings.refuse('namespace', 'specify one glob, as an argument or with -n');
+      settings.checkedArgument('glob', () => compileGlob(argument, 'glob'));
+    }
+    const glob = argument ?? settings.checkedText('namespace', compileGlob);
     const options = { after: settings.text('after'), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
     const json = settings.flag('json');
     const output = new Output();

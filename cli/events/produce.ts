@@ -4,27 +4,32 @@ import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../s
 import { checkNamespace, compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
 import { newEventFromJson } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
+import { warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
+import { addEventOptions, dataOf, type EventFields, fieldsOf, lineCheck } from './event-options.js';
 import { callsOf, LineCalls } from './line-calls.js';
-import { bytesUntil, JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput } from './lines.js';
+import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
 
 const HELP = `Prints each event's id once a majority has it on disk. Events given with -d form one
 atomic batch. --stdin and --ndjson stop at the first rejected line and report it on
 stderr. Earlier lines are appended, and later ones are not.
 
+With --ndjson, -n, --type, --content-type and --metadata are defaults that a line can
+override. Text with a byte order mark is converted to UTF-8. To store the exact bytes
+of any file, use --file with --content-type application/octet-stream.
+
 Examples:
   $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
   $ flotilla -H node1,node2 -p 3000 produce -n /orders -d first -d second
   $ flotilla produce -n /users/ann -d "Ann signed up" --if-none /users/ann
+  $ flotilla produce -n /orders/7 --type paid --metadata source=web --file order.json
   $ git log --format=%s | flotilla produce -n /git/commits --stdin`;
 
 /** `flotilla produce`: events from the command line, or from stdin. */
 export function produceCommand(): Command {
-  const command = clientCommand('produce', 'append events', HELP)
-    .option('-n, --namespace <namespace>', 'namespace of the events')
-    .option('-d, --data <text>', 'event data; repeat for more events (default: one empty event)', collect)
+  const command = addEventOptions(clientCommand('produce', 'append events', HELP))
     .option('--if-none <glob>', 'append only if no existing event matches this glob; repeatable', collect)
     .option('--after <id>', 'apply --if-none only to events after this id')
     .option('--non-durable', 'send to current subscribers without storing (see consume --non-durable)')
@@ -34,10 +39,11 @@ export function produceCommand(): Command {
       '--ndjson',
       'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, contentType ' +
         'and metadata',
-    );
+    )
+    .option('--json', 'print one JSON object per event instead of the ids and the summary');
   return command.action(async () => {
     const settings = new Settings(command);
-    const job = jobOf(settings);
+    const job = await jobOf(settings);
     const client = await openClient(settings, {
       // It stays with the node that it was pointed at, so that the ids bear that actor.
       followLeader: false,
@@ -57,33 +63,42 @@ export interface ProduceJob {
   /** Undefined only for ndjson, whose events then have their own. */
   readonly namespace: string | undefined;
   readonly parentId: string | undefined;
-  readonly data: readonly string[] | undefined;
+  readonly data: readonly EventInput['data'][];
+  readonly fields: EventFields;
+  readonly json: boolean;
   readonly conditions: AppendOptions;
   /** They are not stored. */
   readonly nonDurable: boolean;
 }
 
 /** What is to be produced; a wrong command line ends here. */
-function jobOf(settings: Settings): ProduceJob {
-  const source = settings.flag('ndjson') ? 'ndjson' : settings.flag('stdin') ? 'lines' : 'arguments';
+async function jobOf(settings: Settings): Promise<ProduceJob> {
+  const source =
+    settings.flag('ndjson') && !settings.isFlagGiven('stdin')
+      ? 'ndjson'
+      : settings.flag('stdin')
+        ? 'lines'
+        : 'arguments';
   const namespace = settings.text('namespace');
   const parentId = settings.text('parent');
   if (settings.isFlagGiven('stdin') && settings.isFlagGiven('ndjson'))
     settings.refuse('ndjson', 'cannot be combined with --stdin');
-  if (source !== 'arguments' && settings.isFlagGiven('data'))
-    settings.refuse('data', 'cannot be combined with --stdin or --ndjson');
+  for (const name of ['data', 'file'])
+    if (source !== 'arguments' && settings.isFlagGiven(name))
+      settings.refuse(name, 'cannot be combined with --stdin or --ndjson');
   if (source === 'ndjson' && parentId !== undefined)
     settings.refuse('parent', 'cannot be combined with --ndjson; set "parentId" in each event');
   if (namespace === undefined && source !== 'ndjson')
     settings.refuse('namespace', 'is required; specify a namespace, such as -n /orders');
   settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
   settings.checkedText('parent', (text) => parseEventId(text, 'parent'));
-  const data = source === 'arguments' ? settings.list('data') : undefined;
+  const fields = fieldsOf(settings);
   const conditions = conditionsOf(settings, source);
   const nonDurable = settings.flag('non-durable');
   if (nonDurable && conditions.expectNone !== undefined)
     settings.refuse('if-none', 'cannot be combined with --non-durable');
-  return { source, namespace, parentId, data, conditions, nonDurable };
+  const data = source === 'arguments' ? await dataOf(settings) : [];
+  return { source, namespace, parentId, data, fields, json: settings.flag('json'), conditions, nonDurable };
 }
 
 function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendOptions {
@@ -95,6 +110,7 @@ function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendO
   }
   if (source !== 'arguments') settings.refuse('if-none', 'cannot be combined with --stdin or --ndjson');
   settings.checked('if-none', () => compileNamespaces({ globs }));
+  for (const glob of globs) warnOfList(glob);
   return { expectNone: globs, after };
 }
 
@@ -136,7 +152,8 @@ class ProduceRun {
       return EXIT.interrupted;
     }
     const taken = this.job.nonDurable && this.acknowledged > 0 ? `; ${this.nodes} nodes took them for listeners` : '';
-    await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}${taken}\n`);
+    if (!this.job.json)
+      await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}${taken}\n`);
     await this.output.flush();
     await this.client.close();
     return EXIT.success;
@@ -144,8 +161,8 @@ class ProduceRun {
 
   /** All of them in one atomic batch. */
   private async produceArguments(): Promise<void> {
-    const { data = [undefined], namespace = '', parentId, conditions } = this.job;
-    const events = data.map((text) => ({ namespace, parentId, data: text }));
+    const { data, namespace = '', parentId, fields, conditions } = this.job;
+    const events = data.map((each) => ({ namespace, parentId, data: each, ...fields }));
     await this.print(await this.send(events, conditions), events);
   }
 
@@ -157,12 +174,17 @@ class ProduceRun {
   }
 
   private async produceLines(): Promise<void> {
-    const { source, namespace = '', parentId } = this.job;
-    const input = bytesUntil(this.stop.signal, standardInput());
+    const { source, namespace = '', parentId, fields } = this.job;
+    const check = lineCheck(fields.contentType);
+    const ofLine = (data: Uint8Array, field: string): EventInput => {
+      check(data, field);
+      return { namespace, parentId, data, ...fields };
+    };
+    const input = textUntil(this.stop.signal, standardInput());
     const events =
       source === 'lines'
-        ? readLines(linesOf(input, LIMITS.eventDataBytesMax), (data): EventInput => ({ namespace, parentId, data }))
-        : readLines(linesOf(input, JSON_LINE_BYTES), (line, field) => eventOf(line, field, this.job.namespace));
+        ? readLines(linesOf(input, LIMITS.eventDataBytesMax), ofLine)
+        : readLines(linesOf(input, JSON_LINE_BYTES), (line, field) => eventOf(line, field, this.job));
     for await (const lines of events) {
       for (const call of callsOf(lines)) {
         if (this.stop.signal.aborted) return;
@@ -178,11 +200,14 @@ class ProduceRun {
   private async print(receipt: Receipt | undefined, events: readonly EventInput[]): Promise<void> {
     this.acknowledged += events.length;
     for (const { namespace } of events) if (this.namespaces.size < 2) this.namespaces.add(namespace);
-    if (receipt === undefined) return;
-    const { length } = receipt.deadLetters;
+    const { length } = receipt?.deadLetters ?? [];
     if (length > 0)
       note(`${length} of them are dead letters; for the reasons, run: flotilla consume --json -n '/$dead/**'`);
-    await this.output.write(`${receipt.ids().join('\n')}\n`);
+    const ids = receipt?.ids() ?? [];
+    const jsonOf = ({ namespace }: EventInput, at: number): string =>
+      JSON.stringify(receipt === undefined ? { durable: false, namespace } : { id: ids[at], namespace });
+    const lines = this.job.json ? events.map(jsonOf) : ids;
+    if (lines.length > 0) await this.output.write(`${lines.join('\n')}\n`);
     await this.output.flush();
   }
 
@@ -193,9 +218,15 @@ class ProduceRun {
 }
 
 /** An event in JSON; a blank line is none. */
-function eventOf(line: Uint8Array, field: string, defaultNamespace: string | undefined): EventInput | undefined {
+function eventOf(line: Uint8Array, field: string, { namespace, fields }: ProduceJob): EventInput | undefined {
   const text = jsonText(line, field);
   if (text === undefined) return undefined;
-  const { parentId, ...event } = newEventFromJson(text, field, defaultNamespace);
-  return { ...event, parentId: parentId === undefined ? undefined : formatEventId(parentId) };
+  const { parentId, ...event } = newEventFromJson(text, field, namespace, fields.contentType);
+  const metadata = fields.metadata ? new Map([...fields.metadata, ...(event.metadata ?? [])]) : event.metadata;
+  return {
+    ...event,
+    type: event.type ?? fields.type,
+    metadata,
+    parentId: parentId === undefined ? undefined : formatEventId(parentId),
+  };
 }

@@ -85,6 +85,6 @@ function lineOf({ id, namespace, type }: TracedEvent, time: string, end: string,
 function elapsed(event: TracedEvent, root: TracedEvent): string {
   const ms = event.timestamp.getTime() - root.timestamp.getTime();
   const length = Math.abs(ms);
-  const [unit, factor] = [...DURATION_UNITS].findLast(([, each]) => length >= each) ?? ['ms', 1];
+  const [unit, factor] = DURATION_UNITS.printed.findLast(([, each]) => length >= each) ?? ['ms', 1];
   return `${ms < 0 ? '-' : '+'}${factor === 1 ? length : (length / factor).toFixed(1)} ${unit}`;
 }

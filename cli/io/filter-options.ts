@@ -1,7 +1,8 @@
 import type { Command } from 'commander';
-import type { ChannelInfo, ReadOptions } from '../../src/client/index.js';
+import type { ChannelInfo } from '../../src/client/index.js';
 import { collect } from '../command-word.js';
 import type { Settings } from './options.js';
+import { warn } from './output.js';
 
 /** The options of a command that selects events. */
 export function addFilterOptions(command: Command): Command {
@@ -20,7 +21,7 @@ export function addFilterOptions(command: Command): Command {
 /** What they select; a wrong command line ends here. */
 export async function filterOf(
   settings: Settings,
-): Promise<Pick<ReadOptions, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>> {
+): Promise<{ readonly [Key in keyof FilterTexts]: FilterTexts[Key] | undefined }> {
   // Loaded only now, as the client is: that takes its time.
   const { compileFilter } = await import('../../src/wire/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
@@ -29,7 +30,17 @@ export async function filterOf(
   settings.checked('namespace', () => compileFilter({ globs }));
   settings.checked('exclude', () => compileFilter({ exclude }));
   settings.checked('where', () => compileFilter({ globs, exclude, types, where, ignoreCase }));
+  for (const text of [...(globs ?? []), ...(exclude ?? [])]) warnOfList(text);
+  for (const type of types ?? [])
+    if (/[,*|]/.test(type)) warn(`--type ${type} is one exact type; repeat the flag for several`);
+  if (settings.isFlagGiven('ignore-case') && globs === undefined && exclude === undefined)
+    warn('--ignore-case applies only to the -n and --exclude given with it; in --where, use ilike');
   return { glob: globs, exclude, type: types, where, ignoreCase };
+}
+
+/** Commas and braces are ordinary characters in a glob, so a list would match nothing. */
+export function warnOfList(glob: string): void {
+  if (/,\s*\/|\{.*,.*\}/.test(glob)) warn(`${glob} is one glob with a literal comma; repeat the flag for several`);
 }
 
 export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-case'] as const;

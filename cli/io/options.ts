@@ -1,13 +1,24 @@
-import { readFileSync } from 'node:fs';
 import { Command, Option } from 'commander';
-import { DURATION_UNITS, ERRORS, FlotillaError, LIMITS, messageOf, parseQuantity } from '../../src/base/index.js';
+import {
+  COUNT_UNITS,
+  DURATION_UNITS,
+  ERRORS,
+  FlotillaError,
+  findWord,
+  LIMITS,
+  messageOf,
+  parseBoolean,
+  parseQuantity,
+  quantityHint,
+} from '../../src/base/index.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../src/event/index.js';
 import type { Context, ContextOption } from '../../src/node/config/index.js';
 import type { StoppedNodeAddress } from '../../src/offline/index.js';
 import { contextOf } from '../cluster/context-file.js';
 import { endWithNpm } from '../server/stop-requests.js';
-import { EXIT } from './output.js';
+import { EXIT, warn } from './output.js';
+import { readTextFile } from './text-file.js';
 
 /** What every client command takes, before or after its word. */
 export const COMMON_OPTIONS: readonly Option[] = [
@@ -22,7 +33,7 @@ export const COMMON_OPTIONS: readonly Option[] = [
   new Option('-v, --verbose', 'print more detail'),
 ].map((option) => option.helpGroup('Connection:'));
 
-const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
+export const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
 
 export const ENVIRONMENT_HELP = `
 You can set any option through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
@@ -41,6 +52,13 @@ export function clientCommand(name: string, description: string, help: string): 
     .hook('preAction', (_, called) => useContext(called));
   for (const option of COMMON_OPTIONS) command.addOption(option);
   return command;
+}
+
+/** The `list` command of a family. Its action passes the items through {@link Settings.limited}. */
+export function listingCommand(description: string, help: string): Command {
+  return clientCommand('list', description, help)
+    .option('-l, --limit <number>', 'maximum number of entries (0 for no limit)')
+    .option('--json', 'print a JSON array');
 }
 
 const CREDENTIALS = ['api-key', 'token', 'cluster-key'] as const;
@@ -69,6 +87,18 @@ async function useContext(command: Command): Promise<void> {
   }
   const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
   for (const [option, value] of said) settings.fromContext(option, value);
+  // Checking what overrides the context does not put those flags to use.
+  READ.set(command, new Set([...command.options.filter(({ long }) => long === '--context')]));
+}
+
+/** The options that each command has looked at. */
+const READ = new WeakMap<Command, Set<Option>>();
+
+/** The flags that were given, but that the command never looked at. */
+export function unreadFlags(command: Command): Option[] {
+  const read = READ.get(command);
+  const isGiven = (option: Option): boolean => command.getOptionValueSource(option.attributeName()) === 'cli';
+  return command.options.filter((option) => !option.negate && isGiven(option) && read?.has(option) === false);
 }
 
 /**
@@ -94,23 +124,38 @@ export class Settings {
 
   list(name: string): readonly string[] | undefined {
     const value = this.flagValue(name);
-    return Array.isArray(value) ? value.map(String) : this.variable(name)?.split(',');
+    if (Array.isArray(value)) return value.map(String);
+    const values = this.variable(name)?.split(',');
+    return name === 'data' ? values : values?.map((each) => each.trim());
   }
 
   flag(name: string): boolean {
-    if (this.flagValue(name) === true) return true;
-    const value = this.variable(name);
-    if (value === undefined || value === 'false' || value === '0') return false;
-    if (value === 'true' || value === '1') return true;
-    return this.refuse(name, `${JSON.stringify(value)} is neither true nor false`);
+    const flag = this.flagValue(name);
+    if (typeof flag === 'boolean') return flag;
+    const value = this.variable(name) ?? 'false';
+    return parseBoolean(value) ?? this.refuse(name, `${JSON.stringify(value)} is neither true nor false`);
   }
 
   integer(name: string, min: number, max: number): number | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
-    const value = Number(text);
-    if (/^[0-9]{1,16}$/.test(text) && value >= min && value <= max) return value;
+    const value = parseQuantity(text, COUNT_UNITS);
+    if (value !== undefined && value >= min && value <= max) return value;
     return this.refuse(name, `${JSON.stringify(text)} is not a whole number from ${min} to ${max}`);
+  }
+
+  /** One of some fixed words, in any case. */
+  word<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    const expected = `${words.slice(0, -1).join(', ')} or ${words.at(-1)}`;
+    return findWord(words, text) ?? this.refuse(name, `${JSON.stringify(text)} is not ${expected}`);
+  }
+
+  /** The start of a list, up to --limit. FLOTILLA_CLIENT_LIMIT is meant for events, so only the flag counts. */
+  limited<Item>(items: readonly Item[]): readonly Item[] {
+    if (!this.isFlagGiven('limit')) return items;
+    return items.slice(0, this.integer('limit', 0, Number.MAX_SAFE_INTEGER) || undefined);
   }
 
   /** Whether the flag itself was given, not only its environment variable. */
@@ -187,6 +232,7 @@ export class Settings {
   private option(name: string): Option {
     const option = this.command.options.find(({ long }) => long === `--${name}`);
     if (option === undefined) throw new Error(`the command has no option --${name}`);
+    READ.set(this.command, (READ.get(this.command) ?? new Set<Option>()).add(option));
     return option;
   }
 }
@@ -195,10 +241,17 @@ export class Settings {
 export function durationOf(text: string): number {
   const value = parseQuantity(text, DURATION_UNITS);
   if (value !== undefined && value >= 1) return value;
-  throw new Error(`${JSON.stringify(text)} is not a duration with its unit, such as 30s`);
+  throw new Error(
+    `${JSON.stringify(text)} is not a duration with its unit, such as 30s${quantityHint(text, DURATION_UNITS)}`,
+  );
 }
 
-function variableName(name: string): string {
+/** Like {@link durationOf}, but also accepts zero, with or without a unit. */
+export function durationOrZeroOf(text: string): number {
+  return text === '0' || parseQuantity(text, DURATION_UNITS) === 0 ? 0 : durationOf(text);
+}
+
+export function variableName(name: string): string {
   return ENVIRONMENT_PREFIX + name.replaceAll('-', '_').toUpperCase();
 }
 
@@ -213,6 +266,8 @@ export async function openClient(settings: Settings, options: ClientOptions = {}
   const stream = streamOf(settings);
   const security = await securityOf(settings);
   const hosts = settings.parsed('host', (text) => text.split(',').map((part) => parseHost(part, port)));
+  if (settings.isFlagGiven('port') && hosts?.every((host) => !host.endsWith(`:${port}`)))
+    warn('--port has no effect, because every host has its own port');
   // All that it can still refuse is the list of hosts.
   return settings.checked(
     'host',
@@ -222,9 +277,12 @@ export async function openClient(settings: Settings, options: ClientOptions = {}
 
 /** How the client gets into a cluster that has a key: as its holder, or with an API key or a token. */
 async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' | 'apiKey' | 'token' | 'identity'>> {
-  const ca = settings.parsed('ca', (path) => readFileSync(path, 'utf8'));
-  const apiKey = settings.text('api-key');
-  const token = settings.text('token');
+  const ca = settings.parsed('ca', (path) => readTextFile(path));
+  const [isKeyFlag, isTokenFlag] = [settings.isFlagGiven('api-key'), settings.isFlagGiven('token')];
+  const token = isKeyFlag && !isTokenFlag ? undefined : settings.text('token');
+  const apiKey = token === undefined ? settings.text('api-key') : undefined;
+  if (token !== undefined && isKeyFlag === isTokenFlag && settings.isGiven('api-key'))
+    warn('--api-key has no effect, because --token is set too');
   if (!settings.isGiven('cluster-key')) return { ca, apiKey, token };
   const authority = await authorityOf(settings);
   // An API key or a token says who calls, also where the cluster's key says how to get there.
@@ -235,7 +293,7 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
 /** The authority that the file of --cluster-key makes. */
 export async function authorityOf(settings: Settings) {
   const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
-  const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readFileSync(path, 'utf8')));
+  const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readTextFile(path)));
   if (key === undefined) return settings.missing('cluster-key', ': specify the key file that the nodes use');
   return new CertificateAuthority(key.authorityKey);
 }

@@ -147,7 +147,7 @@ function escapeInJson(character: string): string {
 
 /** Sizes as people read them: `1.5 GiB`. */
 export function sizeText(bytes: number): string {
-  const [unit, factor] = [...SIZE_UNITS].findLast(([, each]) => bytes >= each) ?? ['B', 1];
+  const [unit, factor] = SIZE_UNITS.printed.findLast(([, each]) => bytes >= each) ?? ['B', 1];
   return factor === 1 ? `${bytes} B` : `${(bytes / factor).toFixed(1)} ${unit}`;
 }
 

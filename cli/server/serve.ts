@@ -1,4 +1,4 @@
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.js';
@@ -15,6 +15,7 @@ import type { RunningNode } from '../../src/node/node-supervisor.js';
 import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
 import { EXIT, tellError } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
 import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
 import { stopRequest } from './stop-requests.js';
 
@@ -28,7 +29,7 @@ export function serveCommand(): Command {
 }
 
 const HELP_AFTER = `
-Size units are KiB, MiB and GiB. Duration units are ms, s, m, h and d.
+Sizes look like 64MiB or 1.5GB, and durations like 500ms, 1h30m or 2w.
 
 You can also set any option in the --config file or the environment; for example,
 --data-dir is ${environmentName('data-dir')}. In variables, separate repeated values
@@ -72,7 +73,7 @@ async function serve(flags: Flags): Promise<number> {
   const resolution = await resolveConfig({
     flags,
     env: process.env,
-    readFile: readConfigFile,
+    readFile: (path) => readTextFile(path, LIMITS.configFileBytes),
     modeOf: (path) => statSync(path).mode,
   });
   if ('config' in resolution) {
@@ -88,20 +89,6 @@ async function serve(flags: Flags): Promise<number> {
   }
   for (const problem of resolution.problems) tellError(problem);
   return EXIT.usage;
-}
-
-/** Reads no more than is looked at, whatever the path leads to. */
-function readConfigFile(path: string): string {
-  const buffer = Buffer.alloc(LIMITS.configFileBytes + 1);
-  const file = openSync(path, 'r');
-  try {
-    let length = 0;
-    for (let read = 1; read > 0 && length < buffer.length; length += read)
-      read = readSync(file, buffer, length, buffer.length - length, null);
-    return new TextDecoder('utf-8', { fatal: true }).decode(buffer.subarray(0, length));
-  } finally {
-    closeSync(file);
-  }
 }
 
 /** What this needs of a node that has started. */

@@ -2,7 +2,7 @@ import { Command } from 'commander';
 import type { ChannelInfo } from '../../src/client/index.js';
 import { checkChannelName } from '../../src/event/index.js';
 import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 
 /** `flotilla channel …`: filters that have a name on a stream. */
@@ -36,10 +36,10 @@ function createCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla channel list';
-  const command = clientCommand('list', "list a stream's channels", help).option('--json', 'print a JSON array');
+  const command = listingCommand("list a stream's channels", help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const channels = await withReader(settings, (client) => client.channels());
+    const channels = settings.limited(await withReader(settings, (client) => client.channels()));
     if (settings.flag('json')) return await printResult(channels);
     const rows = channels.map((channel) => [channel.name, termsOf(channel).join(' ')]);
     await printResult(tableOf([['CHANNEL', 'FILTER'], ...rows]));
@@ -61,12 +61,15 @@ function showCommand(): Command {
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla channel delete big-orders';
   const command = clientCommand('delete', 'delete a channel and end its open reads', help);
-  return command.argument('<name>', 'channel name').action(async (name: string) => {
-    const settings = new Settings(command);
-    checkName(settings, name);
-    await withClient(settings, (client) => client.channel(name).delete());
-    await printResult(`Deleted channel ${name}\n`);
-  });
+  return command
+    .argument('<name>', 'channel name')
+    .option('--json', 'print the result as JSON')
+    .action(async (name: string) => {
+      const settings = new Settings(command);
+      checkName(settings, name);
+      await withClient(settings, (client) => client.channel(name).delete());
+      await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted channel ${name}\n`);
+    });
 }
 
 function checkName(settings: Settings, name: string): void {

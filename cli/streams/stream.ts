@@ -1,12 +1,14 @@
-import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import {
+  COUNT_UNITS,
   DURATION_UNITS,
   FlotillaError,
+  isUnlimited,
   LIMITS,
   messageOf,
   parseQuantity,
+  quantityHint,
   SIZE_UNITS,
   type Units,
 } from '../../src/base/index.js';
@@ -22,9 +24,9 @@ import type {
 import { checkProducerName, checkStreamName, compileGlob } from '../../src/event/index.js';
 import { repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
-import { jsonText } from '../events/lines.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf, withProgress } from '../io/output.js';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
+import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
 
 /** `flotilla stream …`: which streams there are, what they hold, how much is kept, and what events have to be. */
 export function streamCommand(): Command {
@@ -53,19 +55,40 @@ function createCommand(): Command {
     checkName(settings, name);
     const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
     const options = { replicas, ...settingsOf(settings) };
+    const schemas = schemasOf(settings);
+    await checkSchemas(settings, schemas);
     const create = (client: FlotillaClient): Promise<StreamSummary> =>
       withProgress('creating the stream', () => client.createStream(name, options));
     const created = await withClient(settings, create);
+    if (Object.keys(schemas).length > 0) await setFirstSchemas(settings, name, schemas);
     await printResult(settings.flag('json') ? created : `Created stream ${name}\n`);
   });
 }
 
+/** Finds invalid schemas before the stream exists. */
+async function checkSchemas(settings: Settings, schemas: Record<string, EventSchema | null>): Promise<void> {
+  for (const schema of Object.values(schemas)) {
+    const { JsonSchema } = await import('../../src/schema/index.js');
+    if (schema !== null) settings.checked('schema', () => new JsonSchema(JSON.stringify(schema)));
+  }
+}
+
+/** Schemas are stored in the stream's own log, so they take a second request. */
+async function setFirstSchemas(settings: Settings, stream: string, schemas: StreamChanges['schemas']): Promise<void> {
+  try {
+    await withClient(settings, (client) => client.setStream({ schemas }), { stream });
+  } catch (error) {
+    note(`stream ${stream} was created, but may lack its schemas; run "flotilla stream set ${stream} --schema ..."`);
+    throw error;
+  }
+}
+
 function listCommand(): Command {
   const help = 'Example:\n  $ flotilla stream list';
-  const command = clientCommand('list', 'list streams', help).option('--json', 'print a JSON array');
+  const command = listingCommand('list streams', help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const streams = await withReader(settings, (client) => client.streams());
+    const streams = settings.limited(await withReader(settings, (client) => client.streams()));
     if (settings.flag('json')) return await printResult(streams);
     const rows = streams.map(({ name, incarnation, actorIds }) => [name, incarnation, actorIds.join(', ')]);
     await printResult(tableOf([['STREAM', 'INCARNATION', 'ACTORS'], ...rows]));
@@ -81,13 +104,13 @@ Example:
 function deleteCommand(): Command {
   const command = clientCommand('delete', 'delete a stream and all its data', DELETE_HELP)
     .argument('<name>', 'stream name')
-    .option('--yes', 'skip the confirmation prompt');
-  return command.action(async (name: string) => {
+    .option('-y, --yes', 'skip the confirmation prompt');
+  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
-    checkName(settings, name);
+    checkName(settings, name, true);
     await requireConsent(settings, `Delete stream ${name} with all its events?`);
     await withClient(settings, (client) => client.deleteStream(name));
-    await printResult(`Deleted stream ${name}\n`);
+    await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted stream ${name}\n`);
   });
 }
 
@@ -108,8 +131,11 @@ async function requireConsent(settings: Settings, question: string): Promise<voi
   }
 }
 
-function checkName(settings: Settings, name: string): void {
+function checkName(settings: Settings, name: string, isDestructive = false): void {
   settings.checkedArgument('name', () => checkStreamName(name, 'name'));
+  if (!settings.isFlagGiven('stream') || settings.text('stream')?.toLowerCase() === name.toLowerCase()) return;
+  if (isDestructive) settings.refuse('stream', `contradicts the argument "${name}"; name one stream`);
+  warn(`--stream has no effect, because the argument names the stream "${name}"`);
 }
 
 const SHOW_HELP = `Examples:
@@ -132,8 +158,6 @@ const BOUNDS = ['max-events', 'max-bytes', 'max-age'] as const;
 
 const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
 
-const COUNT_UNITS: Units = new Map([['', 1]]);
-
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
 replicas. Disk space is freed once a whole segment has expired.
 
@@ -150,13 +174,6 @@ function setCommand(): Command {
   const about = "change a stream's retention, schemas or writer";
   const command = addSettings(clientCommand('set', about, SET_HELP))
     .argument('[name]', 'stream name (default: --stream)')
-    .option(
-      '--schema <glob=file>',
-      'JSON Schema for matching namespaces, or GLOB=none to remove it; repeatable',
-      collect,
-    )
-    .option('--dead-letter', 'store invalid events under /$dead and report them to the producer')
-    .option('--no-dead-letter', 'reject batches that contain invalid events')
     .option('--json', 'print the stream as JSON');
   return command.action(async (name: string | undefined) => {
     const settings = new Settings(command);
@@ -164,12 +181,11 @@ function setCommand(): Command {
       settings.fail(`specify a setting to change: --${CHANGES.join(', --')}`);
     const changes = {
       ...settingsOf(settings),
-      schemas: await schemasOf(settings),
-      deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
+      schemas: schemasOf(settings),
     };
     const change = (client: FlotillaClient): Promise<StreamInfo> =>
       withProgress('changing the stream', () => client.setStream(changes));
-    await print(settings, await withClient(settings, change, streamNamed(settings, name)));
+    await print(settings, await withClient(settings, change, streamNamed(settings, name, true)));
   });
 }
 
@@ -178,7 +194,14 @@ function addSettings(command: Command): Command {
     .option('--max-events <n>', 'number of events to retain, or none for no limit')
     .option('--max-bytes <size>', 'log size to retain, or none for no limit')
     .option('--max-age <duration>', 'how long to retain events, or none for no limit')
-    .option('--writer <name>', 'allow only this named producer to append, or none to allow all');
+    .option('--writer <name>', 'allow only this named producer to append, or none to allow all')
+    .option(
+      '--schema <glob=file>',
+      'JSON Schema for matching namespaces, or GLOB=none to remove it; repeatable',
+      collect,
+    )
+    .option('--dead-letter', 'store invalid events under /$dead and report them to the producer')
+    .option('--no-dead-letter', 'reject batches that contain invalid events');
 }
 
 function settingsOf(settings: Settings): StreamChanges {
@@ -187,12 +210,13 @@ function settingsOf(settings: Settings): StreamChanges {
     maxBytes: boundOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
     maxAgeMs: boundOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
     writer: writerOf(settings),
+    deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
   };
 }
 
 function writerOf(settings: Settings): string | null | undefined {
   const name = settings.text('writer');
-  if (name === undefined || name === 'none') return name === undefined ? undefined : null;
+  if (name === undefined || name.toLowerCase() === 'none') return name === undefined ? undefined : null;
   settings.checked('writer', () => checkProducerName(name, 'writer'));
   return name;
 }
@@ -205,13 +229,16 @@ function boundOf(
   what: string,
 ): number | null | undefined {
   const text = settings.text(name);
-  if (text === undefined || text === 'none') return text === undefined ? undefined : null;
+  if (text === undefined || isUnlimited(text)) return text === undefined ? undefined : null;
   const value = parseQuantity(text, units);
   if (value !== undefined && value >= 1 && Number.isSafeInteger(value)) return value;
-  return settings.refuse(name, `${JSON.stringify(text)} is not valid; expected ${what}, above 0, or none`);
+  return settings.refuse(
+    name,
+    `${JSON.stringify(text)} is not valid; expected ${what}, above 0, or none${quantityHint(text, units)}`,
+  );
 }
 
-async function schemasOf(settings: Settings): Promise<Record<string, EventSchema | null>> {
+function schemasOf(settings: Settings): Record<string, EventSchema | null> {
   const schemas = new Map<string, EventSchema | null>();
   for (const text of settings.list('schema') ?? []) {
     const equals = text.lastIndexOf('=');
@@ -219,14 +246,14 @@ async function schemasOf(settings: Settings): Promise<Record<string, EventSchema
     if (equals < 1 || file === '') settings.refuse('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
     settings.checked('schema', () => compileGlob(glob));
     if (schemas.has(glob)) settings.refuse('schema', `${JSON.stringify(glob)} appears twice`);
-    schemas.set(glob, file === 'none' ? null : await schemaIn(settings, file));
+    schemas.set(glob, file.toLowerCase() === 'none' ? null : schemaIn(settings, file));
   }
   return Object.fromEntries(schemas);
 }
 
-async function schemaIn(settings: Settings, file: string): Promise<EventSchema> {
+function schemaIn(settings: Settings, file: string): EventSchema {
   try {
-    const text = jsonText(await readFile(file), file) ?? '';
+    const text = readTextFile(file);
     const schema: unknown = JSON.parse(text);
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw new Error(`duplicate key ${JSON.stringify(repeated)}`);
@@ -238,10 +265,9 @@ async function schemaIn(settings: Settings, file: string): Promise<EventSchema> 
   }
 }
 
-/** The argument beats --stream. */
-function streamNamed(settings: Settings, name: string | undefined): ClientOptions {
+function streamNamed(settings: Settings, name: string | undefined, isDestructive = false): ClientOptions {
   if (name === undefined) return {};
-  settings.checkedArgument('name', () => checkStreamName(name, 'name'));
+  checkName(settings, name, isDestructive);
   return { stream: name };
 }
 

@@ -16,4 +16,5 @@ export * from './min-heap.js';
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
+export * from './words.js';
 export * from './work.js';

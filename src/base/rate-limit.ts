@@ -1,10 +1,13 @@
 import { ACTIONS, type Action, type RateLimit } from './caller.js';
 import { LIMITS } from './limits.js';
+import { COUNT_UNITS, DURATION_UNITS, parseQuantity } from './quantities.js';
+import { findWord } from './words.js';
 
 /** What stands behind the stroke of a limit, in milliseconds. */
 const PERIODS: Readonly<Record<RateLimit['per'], number>> = { s: 1000, m: 60_000, h: 3_600_000 };
 
-const TERM = /^(?:([a-z]+)=)?([1-9][0-9]{0,11})\/([smh])(:global)?$/;
+const TERM = /^(?:([a-z]+) ?= ?)?([^/=]+)\/ ?1?([a-z]+)(:global)?$/i;
+const AMOUNT_MAX = 999_999_999_999;
 
 /** Reads `append=10000/s,1000000/s:global`: a limit that names no kind is for that of the one before it. */
 export function parseRateLimits(texts: readonly string[]): RateLimit[] {
@@ -12,14 +15,17 @@ export function parseRateLimits(texts: readonly string[]): RateLimit[] {
   return texts
     .flatMap((text) => text.split(','))
     .map((term) => {
-      const [matched, kind, amount, per, scope] = TERM.exec(term.trim()) ?? [];
-      if (kind !== undefined) action = ACTIONS.find((each) => each === kind);
-      if (matched === undefined || action === undefined)
+      const [, kind, count = '', period = '', scope] = TERM.exec(term.trim()) ?? [];
+      if (kind !== undefined) action = findWord(ACTIONS, kind);
+      const amount = parseQuantity(count, COUNT_UNITS) ?? 0;
+      const periodMs = parseQuantity(`1${period}`, DURATION_UNITS);
+      const per = (['s', 'm', 'h'] as const).find((each) => PERIODS[each] === periodMs);
+      if (action === undefined || per === undefined || amount < 1 || amount > AMOUNT_MAX)
         throw new Error(
           `${JSON.stringify(term)} is not a valid rate limit; use a form such as append=10000/s, ` +
             `read=600/m or read=9000/h:global with one of these actions: ${ACTIONS.join(', ')}`,
         );
-      const limit = { action, amount: Number(amount), per: per as RateLimit['per'] };
+      const limit = { action, amount, per };
       return scope === undefined ? limit : { ...limit, isGlobal: true };
     });
 }

@@ -6,6 +6,7 @@ import { checkOptions, checkText, checkTexts } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
 
 const ACCESS = proto.AccessServiceDefinition;
 
@@ -80,6 +81,22 @@ export interface AccessOptions {
   readonly identity?: Identity | undefined;
 }
 
+const checkGrant = optionsCheck<Grant>({ actions: 'any', streams: 'any', namespaces: 'any' });
+
+const checkAccount = optionsCheck<AccountOptions>({ rateLimits: 'any', signal: 'signal' });
+
+const checkRotation = optionsCheck<RotationOptions>({ overlapMs: 'any', signal: 'signal' });
+
+const checkChange = optionsCheck<ChangeOptions>({ user: 'string', signal: 'signal' });
+
+const checkToken = optionsCheck<TokenOptions>({
+  user: 'string',
+  password: 'string',
+  permissions: 'any',
+  lifetimeMs: 'number',
+  signal: 'signal',
+});
+
 /** Throws INVALID_ARGUMENT, which names the option. */
 export function securityOf(options: AccessOptions): ChannelSecurity {
   checkOptions(options, { ca: 'string', apiKey: 'string', token: 'string' });
@@ -107,7 +124,7 @@ export class Access {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
     const request = { name, permissions: checked(permissions), rateLimits };
-    const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, { signal: signalOf(options) });
+    const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, { signal: options.signal });
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
@@ -127,7 +144,7 @@ export class Access {
   /** Replaces an API key's secret and returns the new one. Rejects with NOT_FOUND for an unknown key. */
   async rotateKey(name: string, options: RotationOptions = {}): Promise<string> {
     checkText(name, 'name');
-    const call = { signal: signalOf(options) };
+    const call = { signal: signalOf(options, checkRotation) };
     const { overlapMs = LIMITS.secretOverlapMs } = options;
     checkRange('overlapMs', overlapMs, 0, LIMITS.secretOverlapMsMax);
     return (await askInTurn(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
@@ -155,7 +172,7 @@ export class Access {
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
     const request = { name, password, permissions: checked(permissions), rateLimits };
-    const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, { signal: signalOf(options) });
+    const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, { signal: options.signal });
     return infoOf(user);
   }
 
@@ -186,9 +203,9 @@ export class Access {
   async changePassword(password: string, newPassword: string, options: ChangeOptions = {}): Promise<void> {
     checkText(password, 'password');
     checkText(newPassword, 'newPassword');
-    checkOptions(options, { user: 'string' });
+    checkChange(options);
     const request = { user: options.user ?? '', password, newPassword };
-    await askInTurn(this.context, ACCESS, 'changePassword', request, { signal: signalOf(options) });
+    await askInTurn(this.context, ACCESS, 'changePassword', request, { signal: options.signal });
   }
 
   /** Deletes a user and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
@@ -206,15 +223,20 @@ export class Access {
    * const { token } = await client.access.createToken({ user: 'ann', password });
    */
   async createToken(options: TokenOptions = {}): Promise<NewToken> {
-    checkOptions(options, { user: 'string', password: 'string', lifetimeMs: 'number' });
+    checkToken(options);
+    // The protocol would read both as unrestricted.
+    if (options.permissions?.length === 0) throw invalidArgument('permissions: is empty; omit it to grant all of them');
+    if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // It is not given up when it is overdue, as a read is: a busy node takes seconds for a password.
-    return await askInTurn(this.context, ACCESS, 'createToken', request, repeatable(options));
+    return await askInTurn(this.context, ACCESS, 'createToken', request, repeatable({ signal: options.signal }));
   }
 }
 
-function rateLimitsOf({ rateLimits = [] }: AccountOptions): string[] {
+function rateLimitsOf(options: AccountOptions): string[] {
+  checkAccount(options);
+  const { rateLimits = [] } = options;
   checkTexts(rateLimits, 'rateLimits');
   return [...rateLimits];
 }
@@ -225,6 +247,7 @@ function checked(permissions: readonly Grant[]): proto.Permission[] {
   return permissions.map((permission: unknown, at) => {
     const field = `permissions[${at}]`;
     if (typeof permission !== 'object' || permission === null) throw invalidArgument(`${field}: is not an object`);
+    checkGrant(permission, field);
     const { actions, streams = [], namespaces = [] } = permission as Grant;
     for (const [name, texts] of Object.entries({ actions, streams, namespaces })) checkTexts(texts, `${field}.${name}`);
     return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };

@@ -1,10 +1,11 @@
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
-import { proto } from '../wire/index.js';
+import { encodePayload, invalidPayload, proto } from '../wire/index.js';
 import { checkOptions, checkText } from './arguments.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
 
 const STREAM = proto.StreamServiceDefinition;
 
@@ -84,6 +85,18 @@ export interface NewStreamOptions extends Omit<StreamChanges, 'schemas'> {
   readonly replicas?: number | undefined;
 }
 
+const SETTINGS = {
+  maxEvents: 'any',
+  maxBytes: 'any',
+  maxAgeMs: 'any',
+  schemas: 'any',
+  deadLetters: 'boolean',
+  writer: 'any',
+} as const;
+const checkChanges = optionsCheck<StreamChanges>({ ...SETTINGS });
+
+const checkNewStream = optionsCheck<NewStreamOptions & CallOptions>({ ...SETTINGS, replicas: 'any', signal: 'signal' });
+
 export async function createStream(
   context: ClientContext,
   name: string,
@@ -91,10 +104,10 @@ export async function createStream(
 ): Promise<StreamSummary> {
   checkText(name, 'name');
   checkStreamName(name, 'name');
-  checkOptions(options, {});
-  const { replicas, signal: _, ...settings } = options;
-  const request = { stream: name, replicas: replicasOf(replicas), settings: streamChangesToProto(settings) };
-  const { stream } = await askInTurn(context, STREAM, 'createStream', request, { signal: signalOf(options) });
+  checkNewStream(options, 'options', name);
+  const { replicas, signal, ...settings } = options;
+  const request = { stream: name, replicas: replicasOf(replicas), settings: settingsToProto(settings) };
+  const { stream } = await askInTurn(context, STREAM, 'createStream', request, { signal });
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
   return stream;
 }
@@ -148,7 +161,11 @@ function boundFrom(value = NO_BOUND): number | null {
 
 /** Throws INVALID_ARGUMENT where a value can be no bound. */
 export function streamChangesToProto(changes: StreamChanges): proto.StreamSettings {
-  checkOptions(changes, { deadLetters: 'boolean' }, 'changes');
+  checkChanges(changes, 'changes');
+  return settingsToProto(changes);
+}
+
+function settingsToProto(changes: StreamChanges): proto.StreamSettings {
   const { maxEvents, maxBytes, maxAgeMs, schemas = {}, deadLetters, writer } = changes;
   checkOptions(schemas, {}, 'schemas');
   if (writer !== undefined && writer !== null) checkText(writer, 'writer');
@@ -178,8 +195,8 @@ function schemaText(glob: string, schema: EventSchema | null): string {
   if (typeof schema !== 'boolean' && (typeof schema !== 'object' || Array.isArray(schema)))
     throw invalidArgument(`${field}: must be an object, true or false, or null to remove the schema`);
   try {
-    return JSON.stringify(schema);
-  } catch (cause) {
-    throw invalidArgument(`${field}: it can't be written as JSON: ${messageOf(cause).split('\n')[0]}`, { cause });
+    return Buffer.from(encodePayload(schema, 'application/json')).toString();
+  } catch (error) {
+    throw invalidPayload(field, error);
   }
 }

@@ -1,7 +1,8 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
+import { findWord, invalidArgument, LIMITS } from '../base/index.js';
+import { warnOnce } from './warnings.js';
 
 /** What an option may be, beside undefined. */
-type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
+export type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
 
 /**
  * Programs without types hand in anything: what would end in a TypeError, or be taken for something else, is refused by
@@ -9,6 +10,7 @@ type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
  */
 export function checkOptions(options: unknown, kinds: Readonly<Record<string, Kind>>, field = 'options'): void {
   if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: must be an object`);
+  if (options.constructor !== Object) refuseContainer(options, field);
   for (const name in kinds) {
     const kind = kinds[name];
     const value: unknown = Reflect.get(options, name);
@@ -16,6 +18,21 @@ export function checkOptions(options: unknown, kinds: Readonly<Record<string, Ki
       continue;
     throw invalidArgument(`${name}: must be ${kind === 'signal' ? 'an AbortSignal' : `a value of type ${kind}`}`);
   }
+}
+
+/** The contents of these objects are not properties, so they would pass for empty options. */
+function refuseContainer(options: object, field: string): void {
+  if (options instanceof Promise) throw invalidArgument(`${field}: is a Promise; await it first`);
+  if (Symbol.iterator in options) throw invalidArgument(`${field}: must be a plain object, not an array or collection`);
+  if (isSignal(options)) warnOnce(`${field}: an AbortSignal is ignored here; pass { signal }`);
+}
+
+/** Returns one of some fixed words, ignoring case, or throws INVALID_ARGUMENT. */
+export function wordOf<Word extends string>(value: unknown, words: readonly Word[], field: string): Word | undefined {
+  if (value === undefined || words.includes(value as Word)) return value as Word | undefined;
+  const word = findWord(words, value);
+  if (word !== undefined) return word;
+  throw invalidArgument(`${field}: ${String(value)} is not known; use ${words.join(words.length > 2 ? ', ' : ' or ')}`);
 }
 
 export function checkText(value: unknown, field: string): asserts value is string {

@@ -1,11 +1,11 @@
 import { FlotillaError } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import { proto } from '../wire/index.js';
-import { checkOptions } from './arguments.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
-import { type FilterInfo, type FilterOptions, filterInfoFrom, filterOf } from './read/filter-options.js';
+import { optionsCheck } from './option-check.js';
+import { FILTER_KINDS, type FilterInfo, type FilterOptions, filterInfoFrom, filterOf } from './read/filter-options.js';
 
 const CHANNEL = proto.ChannelServiceDefinition;
 
@@ -13,6 +13,8 @@ const CHANNEL = proto.ChannelServiceDefinition;
 export interface ChannelInfo extends FilterInfo {
   readonly name: string;
 }
+
+const checkFilter = optionsCheck<FilterOptions>(FILTER_KINDS, { echoed: ['name'] });
 
 /** A named filter stored in the stream. Read it with `client.read({ channel: name })`. */
 export class Channel {
@@ -34,7 +36,7 @@ export class Channel {
    * await client.channel('big-orders').create({ glob: '/orders/*', where: 'data.total >= 1000' });
    */
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
-    checkOptions(filter, { ignoreCase: 'boolean' }, 'filter');
+    checkFilter(filter, 'filter', this.context.stream);
     const request = { ...this.named(), filter: filterOf(filter) };
     // An attempt whose outcome is unknown may have made it: then the next one finds it.
     const goesOn = ({ uncertain }: FlotillaError): boolean => uncertain;

@@ -2,11 +2,12 @@ import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './access.js';
-import { checkOptions } from './arguments.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
 import type { ClientContext } from './connection/attempts.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
+import { optionsCheck } from './option-check.js';
+import { warnOnce } from './warnings.js';
 
 export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   /**
@@ -27,9 +28,28 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   readonly connectTimeoutMs?: number | undefined;
 }
 
+const checkClientOptions = optionsCheck<ClientOptions>(
+  {
+    hosts: 'any',
+    stream: 'string',
+    followLeader: 'boolean',
+    timeoutMs: 'any',
+    connectTimeoutMs: 'any',
+    ca: 'any',
+    apiKey: 'any',
+    token: 'any',
+    identity: 'any',
+    onUnknown: 'any',
+    onRetry: 'any',
+    maxEventBytes: 'any',
+  },
+  { isConfiguration: true },
+);
+
 /** What a client begins with. Throws INVALID_ARGUMENT, which names the option. */
 export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
-  checkOptions(options, { stream: 'string', followLeader: 'boolean' });
+  checkClientOptions(options);
+  if (options.apiKey !== undefined && options.token !== undefined) warnOnce('apiKey is ignored because token is set');
   const { hosts = 'localhost', stream = DEFAULT_STREAM, followLeader = true } = options;
   checkStreamName(stream, 'stream');
   const timeoutMs = positive(options.timeoutMs ?? LIMITS.clientTimeoutMs, 'timeoutMs');

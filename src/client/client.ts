@@ -12,7 +12,8 @@ import {
   streamChangesToProto,
   streamInfoFrom,
 } from './admin.js';
-import { Aggregate, type AggregateScope, type Evolve } from './aggregate.js';
+import { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
+import type { AggregateScope } from './aggregates/scope.js';
 import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
 import { type ClientOptions, contextOf } from './client-options.js';
@@ -153,8 +154,9 @@ export class FlotillaClient implements AsyncDisposable {
     of: AggregateScope,
     initial: State,
     evolve: Evolve<State, Event>,
+    options?: AggregateOptions<State>,
   ): Aggregate<State, Event, EventInput> {
-    return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve });
+    return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve, options });
   }
 
   /** Returns a client that checks events at compile time and at run time. See {@link defineEvents}. */

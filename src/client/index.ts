@@ -19,7 +19,8 @@ export type {
   StreamSettings,
   StreamSummary,
 } from './admin.js';
-export { Aggregate, type AggregateScope, type Evolve } from './aggregate.js';
+export { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
+export type { AggregateScope } from './aggregates/scope.js';
 export { Channel, type ChannelInfo } from './channel.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';

@@ -1,8 +1,9 @@
 import { proto } from '../wire/index.js';
-import { checkActor, checkOptions, checkTexts } from './arguments.js';
+import { checkActor, checkTexts } from './arguments.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
 
 const CLUSTER = proto.ClusterServiceDefinition;
 
@@ -96,13 +97,15 @@ export async function drainMember(
   return (await askInTurn(context, CLUSTER, 'drainMember', request, { signal: signalOf(options) })).ledStreams;
 }
 
+const checkBalance = optionsCheck<BalanceOptions & CallOptions>({ dryRun: 'boolean', signal: 'signal' });
+
 export async function balanceStreams(
   context: ClientContext,
   options: BalanceOptions & CallOptions,
 ): Promise<StreamMove[]> {
-  checkOptions(options, { dryRun: 'boolean' });
+  checkBalance(options);
   const { dryRun = false } = options;
-  const asked = { isRead: dryRun, signal: signalOf(options) };
+  const asked = { isRead: dryRun, signal: options.signal };
   const { moves } = await askInTurn(context, CLUSTER, 'balanceStreams', { dryRun }, asked);
   return moves.map((move) => ({
     stream: move.stream,

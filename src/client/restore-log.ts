@@ -7,7 +7,8 @@ import { checkOptions, checkText } from './arguments.js';
 import { Attempts, type ClientContext } from './connection/attempts.js';
 import { connected } from './connection/connected.js';
 import { KEEPALIVE } from './connection/connection-pool.js';
-import { type CallOptions, linkSignals, signalOf } from './connection/signals.js';
+import { type CallOptions, linkSignals } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
 
 /** A stream's log, as returned by `readLog`. */
 export interface LogCopy {
@@ -21,6 +22,8 @@ export interface RestoreLogOptions extends CallOptions {
   readonly replicas?: number | undefined;
 }
 
+const checkRestore = optionsCheck<RestoreLogOptions>({ replicas: 'any', signal: 'signal' });
+
 type Call = ClientDuplex<proto.RestoreLogRequest, proto.RestoreLogResponse>;
 
 /** See `FlotillaClient.restoreLog`. */
@@ -33,9 +36,9 @@ export async function restoreLog(
   checkText(name, 'name');
   checkStreamName(name, 'name');
   checkOptions(copy, { checkpoint: 'object', records: 'function' }, 'copy');
-  checkOptions(options, {});
+  checkRestore(options, 'options', name);
   const replicas = replicasOf(options.replicas);
-  const { signal, release } = linkSignals([context.closing, signalOf(options)]);
+  const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
     const attempts = new Attempts(context, { signal });
     for (;;) {

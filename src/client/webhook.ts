@@ -1,11 +1,20 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
-import { checkOptions, checkText } from './arguments.js';
+import { checkText, wordOf } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { type GroupInfo, infoOf as groupInfoOf } from './groups/group-info.js';
-import { type GroupOptions, type GroupStart, settingsOf as groupSettingsOf, startOf } from './groups/group-options.js';
+import {
+  DELIVERY_KINDS,
+  type GroupOptions,
+  type GroupStart,
+  settingsOf as groupSettingsOf,
+  PROGRESS_KEYS,
+  startOf,
+} from './groups/group-options.js';
+import { optionsCheck } from './option-check.js';
+import { countOf } from './read/bounds.js';
 
 const WEBHOOK = proto.WebhookServiceDefinition;
 
@@ -72,6 +81,25 @@ export interface SecretOptions {
   readonly overlapMs?: number | undefined;
 }
 
+const SETTINGS = {
+  ...DELIVERY_KINDS,
+  url: 'string',
+  format: 'any',
+  timeoutMs: 'any',
+  onUndeliverable: 'any',
+  maxRedirects: 'any',
+  maxPerMinute: 'any',
+} as const;
+const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor'] };
+
+const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, OF_INFO);
+
+const checkNewWebhook = optionsCheck<WebhookOptions>({ ...SETTINGS, start: 'any', secret: 'any' }, OF_INFO);
+
+const checkSecretOptions = optionsCheck<SecretOptions>({ secret: 'string', overlapMs: 'number' });
+
+const checkAttemptsOptions = optionsCheck<CallOptions & { limit: number }>({ limit: 'any', signal: 'signal' });
+
 /** Sends a stream's events to a URL. Use `client.group(name)` to reset it or manage its parked events. */
 export class Webhook {
   readonly name: string;
@@ -92,6 +120,7 @@ export class Webhook {
    * const { secret } = await client.webhook('shop').create({ url: 'https://shop.example/hook', start: 'end' });
    */
   async create(options: WebhookOptions, call: CallOptions = {}): Promise<WebhookInfo & { readonly secret: string }> {
+    checkNewWebhook(options, 'options', this.context.stream);
     const settings = settingsOf(options);
     const { secret = '', start } = options;
     checkText(secret, 'secret');
@@ -108,6 +137,7 @@ export class Webhook {
 
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
+    checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(changes) };
     return infoOf(await askInTurn(this.context, WEBHOOK, 'setWebhook', request, repeatable(options)));
   }
@@ -128,10 +158,9 @@ export class Webhook {
   }
 
   /** Replaces the signing secret and returns the new one, which cannot be retrieved later. */
-  async rotateSecret(
-    { secret = '', overlapMs = LIMITS.secretOverlapMs }: SecretOptions = {},
-    call: CallOptions = {},
-  ): Promise<string> {
+  async rotateSecret(options: SecretOptions = {}, call: CallOptions = {}): Promise<string> {
+    checkSecretOptions(options);
+    const { secret = '', overlapMs = LIMITS.secretOverlapMs } = options;
     const request = { ...this.named(), secret, overlapMs };
     return (await askInTurn(this.context, WEBHOOK, 'rotateWebhookSecret', request, { signal: signalOf(call) })).secret;
   }
@@ -145,9 +174,9 @@ export class Webhook {
   }
 
   /** Lists the last `limit` attempts (up to 1,000), newest first. */
-  async attempts({ limit = 0, ...options }: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
-    const asking = { isRead: true, signal: signalOf(options) };
-    const request = { ...this.named(), limit };
+  async attempts(options: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
+    const asking = { isRead: true, signal: signalOf(options, checkAttemptsOptions) };
+    const request = { ...this.named(), limit: countOf(options.limit, 'limit') };
     const { attempts } = await askInTurn(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
     return attempts.map(attemptFrom);
   }
@@ -164,7 +193,6 @@ export async function webhooksOf(context: ClientContext, options: CallOptions): 
 }
 
 function settingsOf(options: WebhookChanges): proto.WebhookSettings {
-  checkOptions(options, { url: 'string' });
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = groupSettingsOf(options);
   return {
@@ -178,8 +206,8 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {
-  if (word === undefined || words.includes(word)) return word === undefined ? 0 : words.indexOf(word) + 1;
-  throw invalidArgument(`${name}: ${String(word)} is not known; use ${words.join(' or ')}`);
+  const known = wordOf(word, words, name);
+  return known === undefined ? 0 : words.indexOf(known) + 1;
 }
 
 function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {

@@ -42,6 +42,21 @@ export const DEFAULT_GLOB = '/**/*';
 /** Compiles a pattern. INVALID_ARGUMENT names `field` and the character, counted from 1, that is wrong. */
 export function compileGlob(pattern: string, field = 'glob'): Glob {
   checkText(pattern, field);
+  const path = DOTTED_BELOW.exec(pattern)?.[1];
+  if (path === undefined) return compileNow(pattern, field);
+  // Every aggregate reads with two such patterns, and few names have a leading dot, so they are compiled on demand.
+  let compiled: Glob | undefined;
+  const matches = (namespace: string): boolean => {
+    if (!namespace.includes('/.')) return false;
+    compiled ??= compileNow(pattern, field);
+    return compiled.matches(namespace);
+  };
+  return { pattern, everything: false, literalPrefix: path, prefixes: [path], names: undefined, matches };
+}
+
+const DOTTED_BELOW = /^([^*?[]*\/)\*\*\/\.\*(?:\/\*\*)?$/;
+
+function compileNow(pattern: string, field: string): Glob {
   // Every aggregate has a plain name and a pattern for everything below it, so these two forms skip the parser.
   const path = pattern.endsWith('/**') ? pattern.slice(0, -2) : pattern;
   const isPlain = isLiteralGlob(path);

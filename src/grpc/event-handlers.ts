@@ -2,7 +2,7 @@ import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
-import { eventToProto, type proto, receiptToProto } from '../wire/index.js';
+import { eventToProto, type proto, receiptToProto, refuseSeconds } from '../wire/index.js';
 import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
 import type { ReadHandlers } from './multiplex/multiplex-session.js';
 
@@ -51,6 +51,8 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
   if (consistency === undefined)
     throw invalidArgument(`consistency: ${request.consistency} is unknown; use 0, 1 (confirmed) or 2 (local)`);
   const { glob, filter, untilMs } = request;
+  refuseSeconds(request.sinceMs, 'since_ms');
+  refuseSeconds(untilMs, 'until_ms');
   return {
     ...request,
     filter: { ...filter, globs: [...(glob === '' ? [] : [glob]), ...(filter?.globs ?? [])] },
@@ -62,9 +64,9 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
 export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
   switch (part.kind) {
     case 'started': {
-      const { incarnation, endId, confirmed } = part;
+      const { incarnation, endId, confirmed, firstCounter = 0 } = part;
       const id = endId === undefined ? '' : formatEventId(endId);
-      return { $case: 'started', value: { incarnation, endId: id, confirmed } };
+      return { $case: 'started', value: { incarnation, endId: id, confirmed, firstCounter } };
     }
     case 'events':
       return { $case: 'events', value: { events: part.events.map(eventToProto) } };

@@ -11,7 +11,7 @@ import type {
   NewGroupSettings,
 } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
-import { eventToProto, type proto } from '../wire/index.js';
+import { eventToProto, type proto, refuseSeconds } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { filterToProto } from './channel-handlers.js';
 import { deliveriesToProto, settledToProto, settlementFromProto } from './member-mapping.js';
@@ -95,6 +95,7 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
     case 'afterId':
       return { after: parseEventId(start.value, 'start.after_id'), incarnation: message?.incarnation };
     case 'sinceMs':
+      refuseSeconds(start.value, 'start.since_ms');
       return { sinceMs: start.value };
     case 'end':
       return start.value ? 'end' : 'beginning';

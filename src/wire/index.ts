@@ -8,9 +8,11 @@ export * from './batch/record.js';
 export * from './filter/filter.js';
 export { parsePointInTime } from './filter/point-in-time.js';
 export * from './filter/times.js';
+export { portableTerm } from './filter/where-term.js';
 export * from './json/cloud-events.js';
 export {
   type EventJson,
+  type ExportedEvent,
   eventToJson,
   exportedEventFromJson,
   type NonDurableEventJson,
@@ -19,10 +21,9 @@ export {
   parseRecord,
   type SentEvent,
   sentEventFromJson,
-  sentEventFromValue,
 } from './json/event-json.js';
 export { decodeHeader, decodePercent } from './json/header-text.js';
-export { repeatedKey } from './json/json-keys.js';
+export { elementTexts, repeatedKey, valueText } from './json/json-keys.js';
 export * from './peer/node-key.js';
 export * from './peer/peer-messages.js';
 export * from './peer/plain-data.js';
@@ -33,3 +34,4 @@ export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';
 export * as proto from './protobuf/proto.js';
 export * from './protobuf/scan-message.js';
+export * from './text/index.js';

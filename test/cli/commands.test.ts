@@ -119,13 +119,13 @@ test('many lines travel in few batches, and every id is printed in order', async
 
 test('a refused line ends the run, with what was acknowledged and the exit code of the failure', async () => {
   const bad = await runCli(at('produce', '-n', '/b', '--ndjson'), {
-    stdin: '{"data":"good"}\n{"data":1}\n{"data":"never"}\n',
+    stdin: '{"data":"good"}\n{"type":1}\n{"data":"never"}\n',
   });
   assert.deepEqual([bad.code, bad.stdout], [1, `${id(1)}\n`]);
   assert.equal(
     bad.stderr,
     '1 events, up to line 1, were appended; nothing after that\n' +
-      'error: line 2.data: must be a string (INVALID_ARGUMENT)\n',
+      'error: line 2.type: must be a string (INVALID_ARGUMENT)\n',
   );
   node.onBatch = () => ({ failure: { code: 'MESSAGE_TOO_LARGE', message: 'too large: the limit is 3' } });
   const refused = await runCli(at('produce', '-n', '/b', '-d', 'x'));

@@ -168,7 +168,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [[{ maxEvents: '5' }], 'maxEvents: '],
     [[{ maxAgeMs: 0 }], 'maxAgeMs: '],
     [[{ schemas: { '/a': 5 } }], 'schemas["/a"]: '],
-    [[{ schemas: { '/a': { const: 1n } } }], 'schemas["/a"]: '],
+    [[{ schemas: { '/a': { const: 1n } } }], 'schemas["/a"].const: '],
     [[{ schemas: 5 }], 'schemas: '],
     [[{ deadLetters: 1 }], 'deadLetters: '],
     [[{ writer: 1 }], 'writer: '],

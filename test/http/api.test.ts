@@ -189,7 +189,7 @@ describe('HTTP API', () => {
       ['a condition', post(url, '{}', { 'append-condition': '{"glob":["/a"]}' }), /append-condition\[0\].globs/],
       ['a parameter', fetch(`${url}?limt=1`), /limt.*limit/],
       ['a number', fetch(`${url}?limit=1001`), /limit.*1000/],
-      ['a word', fetch(`${url}?backwards=yes`), /backwards.*true or false/],
+      ['a word', fetch(`${url}?backwards=maybe`), /backwards.*true or false/],
       ['a time', fetch(`${url}?since=yesterday`), /since.*yesterday/],
       ['a contradiction', fetch(`${url}?until=1h`, { headers: { accept: 'text/event-stream' } }), /^until: a tail/],
       ['a repeated one', fetch(`${url}?limit=1&limit=2`), /limit.*2 times/],

@@ -21,7 +21,7 @@ describe('configuration: addresses', () => {
     ['[127.0.0.1]:3000', 'IPv6'],
     ['127.0.0.256:3000', 'IPv4'],
     ['http://a:3000', 'brackets'],
-    ['a:1,b:2', 'brackets'],
+    ['a:1;b:2', 'brackets'],
     ['a b:1', 'not a valid host name'],
     ['-a:1', 'not a valid host name'],
   ] as const) {

@@ -103,10 +103,14 @@ describe('configuration: sources', () => {
         FLOTILLA_SERVER_PEER_ADRR: 'a:1',
         FLOTILLA_SERVER_SERVICE_HOST: '10.0.0.1',
         FLOTILLA_SERVER_PORT_3000_TCP: 'x',
-        FLOTILLA_PORT: 'x',
+        FLOTILLA_PORT: 'tcp://10.0.0.1:3000',
+        FLOTILLA_MAX_AGE: '1d',
       },
     });
-    assert.deepEqual(warnings, ['FLOTILLA_SERVER_PEER_ADRR is not a known setting and has no effect']);
+    assert.deepEqual(warnings, [
+      'FLOTILLA_SERVER_PEER_ADRR is not a known setting and has no effect',
+      'FLOTILLA_MAX_AGE has no effect; use FLOTILLA_SERVER_MAX_AGE',
+    ]);
   });
 
   it('a port that Kubernetes has set is explained', async () => {
@@ -193,9 +197,15 @@ describe('configuration: values', () => {
     ] as const) {
       assert.equal((await resolved({ flags: { 'segment-bytes': text } })).segmentBytes, bytes);
     }
-    for (const text of ['', '1.5MiB', '1MB', '1mib', '-1MiB', '0x10', '1e9', 'MiB', '999999999999999999']) {
+    for (const text of ['', '1,5MiB', '2M', '-1MiB', '0x10', 'MiB', '999999999999999999']) {
       await refused({ flags: { 'segment-bytes': text } }, '--segment-bytes', 'MiB');
     }
+  });
+
+  it('fixed words ignore case and take their common synonyms', async () => {
+    const config = await resolved({ flags: { log: ['DEBUG,Raft=warning'] }, file: 'insecure: yes\nmax-age: None' });
+    assert.deepEqual(config.logLevels, { default: 'debug', modules: { raft: 'warn' } });
+    assert.deepEqual([config.insecure, config.retention], [true, {}]);
   });
 
   it('sizes have a range, which the message tells', async () => {
@@ -212,7 +222,7 @@ describe('configuration: values', () => {
     ] as const) {
       assert.equal((await resolved({ flags: { 'election-timeout': text } })).electionTimeoutMs, ms);
     }
-    for (const text of ['1000', '1.5s', 's', '-1s', '1S', '2h'])
+    for (const text of ['1000', '1,5s', 's', '-1s', '1M', '2h'])
       await refused({ flags: { 'election-timeout': text } }, '--election-timeout');
   });
 
@@ -274,7 +284,7 @@ describe('configuration: values', () => {
     const { retention } = await resolved({ flags: { 'max-events': '5', 'max-age': '7d' }, file: 'max-bytes: 1GiB' });
     assert.deepEqual(retention, { maxEvents: 5, maxBytes: 1024 ** 3, maxAgeMs: 7 * 86_400_000 });
     await refused({ flags: { 'max-events': '0' } }, '--max-events', 'from 1 to');
-    await refused({ flags: { 'max-events': '1k' } }, '--max-events', 'whole number');
+    await refused({ file: 'max-events: 100.000' }, 'max-events', 'thousands or decimals');
     await refused({ flags: { 'max-age': '7' } }, '--max-age', 'duration');
     await refused({ file: 'max-bytes: many' }, 'max-bytes', 'size');
   });

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { finish } from '../../src/base/index.js';
-import { jsonValueAt } from '../../src/wire/json/json-value.js';
+import { jsonScalarAt } from '../../src/wire/json/json-value.js';
 import { fc } from '../support/fast-check.js';
 
-const valueAt = (text: string, ...path: string[]): unknown => finish(jsonValueAt(text, path));
+function valueAt(text: string, ...path: string[]): unknown {
+  const scalar = finish(jsonScalarAt(text, path));
+  return scalar === undefined ? undefined : JSON.parse(scalar);
+}
 
 /** What JSON.parse finds there. */
 function referenceValueAt(text: string, path: readonly string[]): unknown {
@@ -81,11 +84,11 @@ test('of a key that comes twice the last counts', () => {
 
 test('a large text is gone through with interruptions', () => {
   const text = `{"many":[${new Array(200_000).fill('{}').join(',')}],"last":7}`;
-  const work = jsonValueAt(text, ['last']);
+  const work = jsonScalarAt(text, ['last']);
   let interruptions = 0;
   let step = work.next();
   for (; step.done !== true; step = work.next()) interruptions++;
-  assert.equal(step.value, 7);
+  assert.equal(step.value, '7');
   assert.ok(interruptions >= 8, `${interruptions} interruptions in ${text.length} characters`);
 });
 

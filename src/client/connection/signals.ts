@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { checkOptions } from '../arguments.js';
+import { optionsCheck } from '../option-check.js';
 import type { MultiplexedCall } from './multiplexed-call.js';
 
 /** Options that every call accepts. */
@@ -11,9 +11,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The signal of a call's options, which may be anything. */
-export function signalOf(options: CallOptions): AbortSignal | undefined {
-  checkOptions(options, { signal: 'signal' });
+const checkCallOptions = optionsCheck<CallOptions>({ signal: 'signal' });
+
+/** Checks a call's options and returns their signal. Pass `check` if the call has more options than that. */
+export function signalOf(options: CallOptions, check = checkCallOptions): AbortSignal | undefined {
+  check(options);
   return options.signal;
 }
 

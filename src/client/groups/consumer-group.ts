@@ -1,16 +1,24 @@
 import { invalidArgument, LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
-import { checkOptions, checkText } from '../arguments.js';
+import { checkText } from '../arguments.js';
 import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
 import { Attempts, type ClientContext, clientClosed } from '../connection/attempts.js';
 import { type CallOptions, linkSignals, signalOf } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { type GroupInfo, infoOf } from './group-info.js';
-import { type GroupOptions, type GroupStart, settingsOf, startOf } from './group-options.js';
+import {
+  checkGroupChanges,
+  checkGroupOptions,
+  type GroupOptions,
+  type GroupStart,
+  settingsOf,
+  startOf,
+} from './group-options.js';
 import { Handling } from './handling.js';
 import { Membership } from './membership.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
@@ -26,6 +34,10 @@ export interface RunOptions<Out = Event, In = EventInput> {
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
 
+const checkRunOptions = optionsCheck<RunOptions>({ concurrency: 'any', onFailure: 'function', signal: 'signal' });
+
+const checkLoopOptions = optionsCheck<LoopOptions>({ prefetch: 'any', signal: 'signal' });
+
 const CONCURRENCY = 16;
 
 /** A consumer group shares events among consumers in any number of processes, with at-least-once delivery. */
@@ -38,7 +50,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   /** @internal Made by FlotillaClient. */
   constructor(context: ClientContext, name: string, options: GroupOptions, form: EventForm<Out, In>) {
     checkText(name, 'name');
-    checkOptions(options, { order: 'string' });
+    checkGroupOptions(options, 'options', context.stream);
     this.context = context;
     this.name = name;
     this.options = options;
@@ -62,7 +74,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /** Changes the given settings. Consumers rejoin automatically. */
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
-    checkOptions(changes, { order: 'string' }, 'changes');
+    checkGroupChanges(changes, 'changes', this.context.stream);
     const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
     return infoOf(await askInTurn(this.context, GROUP, 'setGroup', request, repeatable(options)));
   }
@@ -74,6 +86,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * await client.group('billing').reset('beginning');
    */
   async reset(start: GroupStart, options: CallOptions = {}): Promise<GroupInfo> {
+    if (start === undefined) throw invalidArgument('start: is missing; use beginning, end, { after } or { since }');
     const { stream, incarnation } = this.context;
     const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
     return infoOf(await askInTurn(this.context, GROUP, 'resetGroup', request, repeatable(options)));
@@ -117,7 +130,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
-    checkOptions(options, { signal: 'signal', onFailure: 'function' });
+    checkRunOptions(options);
     const { concurrency = CONCURRENCY, signal: ending, onFailure = warnOnce(this.name) } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
@@ -143,7 +156,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * for await (const { event } of client.group('billing').deliveries()) await charge(event.json());
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
-    checkOptions(options, { signal: 'signal' });
+    checkLoopOptions(options);
     return deliveryLoop((handler, runOptions) => this.run(handler, runOptions), options);
   }
 

@@ -1,6 +1,7 @@
 import { toFlotillaError } from '../../base/index.js';
 import { type CallOptions, requireUnstopped, signalOf, unlessStopped } from '../connection/signals.js';
-import type { AppendOptions } from '../produce/append-options.js';
+import { type OptionsCheck, optionsCheck } from '../option-check.js';
+import { type AppendOptions, checkAppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
@@ -11,6 +12,8 @@ export interface RetryOptions extends CallOptions {
   /** The delay before redelivery to any consumer. Default: the consumer group's backoff. */
   readonly afterMs?: number | undefined;
 }
+
+const checkRetryOptions = optionsCheck<RetryOptions>({ afterMs: 'any', signal: 'signal' });
 
 /** An event as it came to this member. */
 export interface Delivered {
@@ -70,7 +73,7 @@ export class Delivery<Out = Event, In = EventInput> {
    * await delivery.retry({ afterMs: 5000 });
    */
   retry(options: RetryOptions = {}): Promise<void> {
-    return this.settle(() => this.answers.refuse(this.id, options), options);
+    return this.settle(() => this.answers.refuse(this.id, options), options, checkRetryOptions);
   }
 
   /** Stops delivering the event and stores a copy with the reason under `/$parked/GROUP`. */
@@ -95,11 +98,19 @@ export class Delivery<Out = Event, In = EventInput> {
   async respond(events: readonly In[], options?: AppendOptions): Promise<Receipt> {
     const { id, attempt, source: event } = this;
     const inputs = this.form.encode(events);
-    return await this.settle(() => this.answers.respond({ id, attempt, event }, inputs, options), options);
+    return await this.settle(
+      () => this.answers.respond({ id, attempt, event }, inputs, options),
+      options,
+      checkAppendOptions,
+    );
   }
 
-  private async settle<Result>(answer: () => Promise<Result>, options?: CallOptions): Promise<Result> {
-    const signal = options === undefined ? undefined : signalOf(options);
+  private async settle<Result>(
+    answer: () => Promise<Result>,
+    options?: CallOptions,
+    check?: OptionsCheck,
+  ): Promise<Result> {
+    const signal = options === undefined ? undefined : signalOf(options, check);
     requireUnstopped(signal);
     this.isSettled = true;
     try {

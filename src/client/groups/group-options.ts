@@ -1,9 +1,10 @@
 import { invalidArgument } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
+import { wordOf } from '../arguments.js';
+import { optionsCheck } from '../option-check.js';
 import { timeOf } from '../read/bounds.js';
-import { type FilterOptions, filterOf } from '../read/filter-options.js';
+import { FILTER_KINDS, type FilterOptions, filterOf } from '../read/filter-options.js';
 
 /**
  * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
@@ -14,7 +15,7 @@ export type GroupStart =
   | 'end'
   | { readonly after: string }
   /** A number is UTC milliseconds. */
-  | { readonly since: Date | number };
+  | { readonly since: Date | number | string };
 
 /** A consumer group's filter and delivery settings. */
 export interface GroupOptions extends FilterOptions {
@@ -37,6 +38,24 @@ export interface GroupOptions extends FilterOptions {
   readonly maxInFlightPerMember?: number | undefined;
 }
 
+export const DELIVERY_KINDS = {
+  ...FILTER_KINDS,
+  order: 'string',
+  maxDeliveries: 'any',
+  backoffMs: 'any',
+  backoffMaxMs: 'any',
+} as const;
+const SETTINGS = { ...DELIVERY_KINDS, ackTimeoutMs: 'any', maxInFlight: 'any', maxInFlightPerMember: 'any' } as const;
+
+/** Keys of `info()` that are not settings. */
+export const PROGRESS_KEYS = 'name generation members lag inFlight acknowledged parked skipped redelivered'.split(' ');
+
+export const checkGroupOptions = optionsCheck<GroupOptions>({ ...SETTINGS, start: 'any' }, { echoed: PROGRESS_KEYS });
+
+export const checkGroupChanges = optionsCheck<Omit<GroupOptions, 'start'>>(SETTINGS, { echoed: PROGRESS_KEYS });
+
+const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
+
 /** Their positions, less one, are the protocol's numbers. */
 export const ORDERS = ['namespace', 'all', 'none'] as const;
 
@@ -44,10 +63,9 @@ const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satis
 
 /** What is absent has its default in a new group, and stays as it is in one that is there. A filter is one. */
 export function settingsOf(options: GroupOptions): proto.GroupSettings {
-  const { order, ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
+  const { ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
   const { maxInFlight = 0, maxInFlightPerMember = 0 } = options;
-  if (order !== undefined && !ORDERS.includes(order))
-    throw invalidArgument(`order: ${String(order)} is not known; use ${ORDERS.join(', ')}`);
+  const order = wordOf(options.order, ORDERS, 'order');
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? filterOf(options) : undefined,
     order: order === undefined ? 0 : ORDERS.indexOf(order) + 1,
@@ -57,9 +75,13 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
 
 /** `incarnation`: of the stream that an id is from, where that is known. */
 export function startOf(start: GroupStart | undefined, incarnation: string): proto.GroupStart {
-  if (start === undefined || start === 'beginning') return { start: undefined, incarnation };
-  if (start === 'end') return { start: { $case: 'end', value: true }, incarnation };
-  checkOptions(start, {}, 'start');
+  if (start === undefined || typeof start === 'string') {
+    const isEnd = wordOf(start, ['beginning', 'end'], 'start') === 'end';
+    return { start: isEnd ? { $case: 'end', value: true } : undefined, incarnation };
+  }
+  checkStart(start, 'start');
+  if ('after' in start && 'since' in start && start.since !== undefined)
+    throw invalidArgument('start: specify either after or since');
   if ('after' in start)
     return { start: { $case: 'afterId', value: formatEventId(parseEventId(start.after, 'start.after')) }, incarnation };
   const sinceMs = timeOf(start.since, 'start.since');

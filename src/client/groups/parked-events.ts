@@ -1,10 +1,10 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { eventFromProto, proto } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
 import { askInTurn } from '../connection/ask-in-turn.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
 import { filterOf } from '../read/filter-options.js';
@@ -25,6 +25,16 @@ export interface UnparkOptions extends ParkedOptions {
   /** Only count the matching events. */
   readonly dryRun?: boolean | undefined;
 }
+
+const checkParkedOptions = optionsCheck<ParkedOptions>(
+  { glob: 'any', limit: 'any', signal: 'signal' },
+  { echoed: ['dryRun'] },
+);
+
+const checkUnparkOptions = optionsCheck<UnparkOptions>(
+  { glob: 'any', limit: 'any', dryRun: 'boolean', signal: 'signal' },
+  { refused: /^(?:(?:copy|event)?ids?|events?|reason|before|olderThan.*)$/i },
+);
 
 /** An event that a consumer group failed to process. */
 export interface ParkedEvent {
@@ -58,7 +68,9 @@ export async function unpark(
   method: 'replayParked' | 'dropParked',
   options: UnparkOptions,
 ): Promise<number> {
-  checkOptions(options, { dryRun: 'boolean', signal: 'signal' });
+  checkUnparkOptions(options, 'options', context.stream);
+  if (Array.isArray(options.glob) && options.glob.length === 0)
+    throw invalidArgument('glob: is empty; omit it to select all parked events');
   const { dryRun = false, signal } = options;
   const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
   return (await askInTurn(context, GROUP, method, request, { isRead: dryRun, signal })).count;
@@ -71,7 +83,7 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
   private rest: proto.ListParkedRequest;
 
   constructor(stream: string, group: string, options: ParkedOptions) {
-    checkOptions(options, { signal: 'signal' });
+    checkParkedOptions(options, 'options', stream);
     this.signal = options.signal;
     this.rest = { stream, group, ...selectionOf(options), afterCopyId: '' };
   }

@@ -6,8 +6,10 @@ import {
   literalGlob,
   parseEventId,
 } from '../../event/index.js';
-import { checkOptions, checkText, checkTexts } from '../arguments.js';
+import { checkText, checkTexts } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
+import { EVENT_KEYS } from './event-input.js';
 
 /** The expected last event of a namespace. */
 export interface ExpectedLast {
@@ -31,9 +33,21 @@ export interface AppendConditions {
 
 export interface AppendOptions extends AppendConditions, CallOptions {}
 
+export const checkAppendOptions = optionsCheck<AppendOptions>({
+  expectNone: 'any',
+  after: 'string',
+  expectLast: 'any',
+  signal: 'signal',
+});
+
+const checkExpectedLast = optionsCheck<ExpectedLast>(
+  { namespace: 'string', id: 'any' },
+  { echoed: [...EVENT_KEYS, 'dataBase64'] },
+);
+
 /** Throws INVALID_ARGUMENT, which names the option. */
-export function conditionsOf(options: AppendConditions): ConditionTerms[] {
-  checkOptions(options, { after: 'string' });
+export function conditionsOf(options: AppendConditions, stream?: string): ConditionTerms[] {
+  checkAppendOptions(options, 'options', stream);
   const { expectNone, after, expectLast = [] } = options;
   const conditions: ConditionTerms[] = [];
   if (expectNone !== undefined) {
@@ -51,7 +65,7 @@ function isList(value: ExpectedLast | readonly ExpectedLast[]): value is readonl
 }
 
 function conditionOf(last: ExpectedLast): ConditionTerms {
-  checkOptions(last, { namespace: 'string' }, 'expectLast');
+  checkExpectedLast(last, 'expectLast');
   const { namespace, id } = last;
   checkText(namespace, 'expectLast.namespace');
   checkNamespace(namespace, 'expectLast.namespace');

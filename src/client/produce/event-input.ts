@@ -1,6 +1,7 @@
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkNewEvent, type EventId, type NewEvent, parseEventId, sizeOf } from '../../event/index.js';
-import { encodePayload } from '../../wire/index.js';
+import { encodePayload, invalidPayload } from '../../wire/index.js';
+import { type KindsOf, optionsCheck } from '../option-check.js';
 
 /** An event to append. */
 export interface EventInput {
@@ -19,6 +20,38 @@ export interface EventInput {
   readonly contentType?: string | undefined;
   /** Limited to 8 KiB, including `type` and `contentType`. */
   readonly metadata?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined;
+}
+
+const KINDS: KindsOf<EventInput> = {
+  namespace: 'any',
+  data: 'any',
+  parentId: 'any',
+  type: 'any',
+  contentType: 'any',
+  metadata: 'any',
+};
+
+/** Keys of an event that was read, in its plain, typed and JSON forms. */
+const READ_KEYS = ['id', 'timestamp', 'timestampMs', 'counter', 'actor', 'durable', 'template', 'params'];
+const INTERNAL_KEYS = ['source', 'position'];
+export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];
+
+const checkKeys = optionsCheck<EventInput>(KINDS, { echoed: READ_KEYS });
+const checkKeysOfRead = optionsCheck<EventInput>(KINDS, { echoed: EVENT_KEYS });
+
+/** Throws INVALID_ARGUMENT if part of the event would be dropped. */
+export function checkEventKeys(input: unknown, field: string): asserts input is object {
+  if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: must be an object`);
+  // This runs for every event, and comparing the usual keys is several times faster than the general check.
+  let isUsual = 'namespace' in input;
+  for (const key in input) isUsual &&= key === 'namespace' || key === 'data' || key in KINDS;
+  if (isUsual) return;
+  const isRead = 'counter' in input && 'position' in input;
+  if (isRead && !('data' in input))
+    throw invalidArgument(
+      `${field}: spreading an Event does not copy its data; pass data and the other fields by name`,
+    );
+  (isRead ? checkKeysOfRead : checkKeys)(input, field);
 }
 
 /** Columns that an event has beside its data, in bytes, about. */
@@ -86,11 +119,17 @@ export function checkCallSize(events: readonly NewEvent[]): number {
 
 /** Programs without types hand in anything: what would throw an error that is none of ours is refused first. */
 function checkInput(input: unknown, field: string): void {
-  if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: must be an object`);
+  checkEventKeys(input, field);
+  if ('durable' in input && input.durable === false && !('timestamp' in input))
+    throw invalidArgument(`${field}.durable: this call stores events; use publish() for non-durable ones`);
   const { parentId, metadata }: { readonly parentId?: unknown; readonly metadata?: unknown } = input;
   if (parentId !== undefined) checkText(parentId, field, 'parentId');
-  if (metadata !== undefined && (typeof metadata !== 'object' || metadata === null))
+  if (metadata !== undefined && !(metadata instanceof Map) && !isRecord(metadata))
     throw invalidArgument(`${field}.metadata: must be an object or a Map`);
+}
+
+function isRecord(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise);
 }
 
 /** The same for what can be looked at afterwards. */
@@ -99,7 +138,8 @@ function checkTypes(event: NewEvent, field: string): void {
   if (event.type !== undefined) checkText(event.type, field, 'type');
   if (event.contentType !== undefined) checkText(event.contentType, field, 'contentType');
   if (event.metadata === undefined) return;
-  for (const value of event.metadata.values()) {
+  for (const [key, value] of event.metadata) {
+    if (typeof key !== 'string') throw invalidArgument(`${field}.metadata: every key must be a string`);
     if (typeof value !== 'string') throw invalidArgument(`${field}.metadata: every value must be a string`);
   }
 }
@@ -113,7 +153,7 @@ function written(value: unknown, contentType: unknown, field: string): Uint8Arra
   try {
     return encodePayload(value, contentType);
   } catch (error) {
-    throw invalidArgument(`${field}.data: ${messageOf(error)}`, { cause: error });
+    throw invalidPayload(`${field}.data`, error);
   }
 }
 

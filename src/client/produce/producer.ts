@@ -117,8 +117,8 @@ export class Producer implements AsyncDisposable {
     try {
       const events = makeEvents();
       checkMaxEventBytes(events, this.context.deprecated?.maxEventBytes);
-      const conditions = options === undefined ? [] : conditionsOf(options);
-      const signal = options === undefined ? undefined : signalOf(options);
+      const conditions = options === undefined ? [] : conditionsOf(options, this.context.stream);
+      const signal = options?.signal;
       const sender = conditions.length === 0 || this.sender.numbering.isNamed ? this.sender : this.conditionalSender();
       return sender.submit(events, checkCallSize(events), conditions, signal);
     } catch (error) {

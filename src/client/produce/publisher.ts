@@ -25,7 +25,7 @@ export class Publisher {
   /** Resolves with the number of nodes that took them for somebody. */
   async publish(inputs: readonly EventInput[], options: CallOptions = {}): Promise<number> {
     const signal = signalOf(options);
-    const events = toNewEvents(inputs);
+    const events = toNewEvents(Array.isArray(inputs) ? inputs.map(withoutDurable) : inputs);
     const bytes = checkCallSize(events);
     if (this.waitingBytes > 0 && this.waitingBytes + bytes > LIMITS.clientBufferBytes)
       throw new FlotillaError(
@@ -73,6 +73,11 @@ export class Publisher {
     }
     return this.client;
   }
+}
+
+/** `durable: false`, as the HTTP API spells it, is redundant here. */
+function withoutDurable(input: EventInput): EventInput {
+  return Object.hasOwn(input ?? {}, 'durable') ? Object.assign({}, input, { durable: undefined }) : input;
 }
 
 /** The leader waits for other nodes, where one is silent: see `LIMITS.hearingMs`. */

@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, messageOf } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { LATEST_TIMESTAMP_MS, timeProblem } from '../../wire/index.js';
+import { LATEST_TIMESTAMP_MS, parsePointInTime, timeProblem } from '../../wire/index.js';
 
 /*
  * Options that say from where to where something goes, as the protocol has them. All throw INVALID_ARGUMENT, which
@@ -18,12 +18,21 @@ export function countOf(count: number | undefined, field: string): number {
   throw invalidArgument(`${field}: ${String(count)} is not a number of events; use 0 or more`);
 }
 
-export function timeOf(time: number | Date | undefined, field: string): number | undefined {
+export function timeOf(time: number | Date | string | undefined, field: string): number | undefined {
   if (time === undefined) return undefined;
+  if (typeof time === 'string') return parsedTime(time, field);
   const timeMs = time instanceof Date ? time.getTime() : time;
   if (!(Number.isSafeInteger(timeMs) && timeMs >= 0 && timeMs <= LATEST_TIMESTAMP_MS))
     throw invalidArgument(`${field}: ${String(time)} is not a valid time; use a Date or integer Unix milliseconds`);
   const problem = typeof time === 'number' ? timeProblem(time) : undefined;
   if (problem !== undefined) throw invalidArgument(`${field}: ${timeMs} ${problem}`);
   return timeMs;
+}
+
+function parsedTime(text: string, field: string): number {
+  try {
+    return parsePointInTime(text, Date.now());
+  } catch (cause) {
+    throw invalidArgument(`${field}: ${messageOf(cause)}`, { cause });
+  }
 }

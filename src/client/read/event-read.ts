@@ -14,6 +14,8 @@ import { type ReadOptions, requestOf } from './read-options.js';
 export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   readonly onReconnect: ReadOptions['onReconnect'];
   readonly signal: AbortSignal | undefined;
+  /** The counter of the stream's first retained event when the read took its position; 0 if unknown. */
+  firstCounter = 0;
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
   /** The first request. */
@@ -135,6 +137,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   private started(started: proto.ReadStarted, address: string): void {
     this.attemptEndId = started.endId;
+    if (this.lastId === '') this.firstCounter = started.firstCounter;
     const end = counterOf(started.endId);
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;

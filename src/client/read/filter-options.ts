@@ -1,5 +1,6 @@
 import { compileFilter, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
+import type { KindsOf } from '../option-check.js';
 
 /** Selects the events that satisfy all given options. */
 export interface FilterOptions {
@@ -17,6 +18,14 @@ export interface FilterOptions {
   /** Compare namespaces and patterns without regard to case. */
   readonly ignoreCase?: boolean | undefined;
 }
+
+export const FILTER_KINDS: KindsOf<FilterOptions> = {
+  glob: 'any',
+  exclude: 'any',
+  type: 'any',
+  where: 'any',
+  ignoreCase: 'boolean',
+};
 
 /** The filter of a channel or consumer group. */
 export interface FilterInfo {

@@ -8,15 +8,17 @@ import {
   proto,
   tailAfter,
 } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
 import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { optionsCheck } from '../option-check.js';
 
 export interface LogOptions {
   /** The position to resume after. Default: the start of the log. */
   readonly after?: { readonly tail: LogTail; readonly incarnation: string } | undefined;
   readonly signal?: AbortSignal | undefined;
 }
+
+const checkLogOptions = optionsCheck<LogOptions>({ after: 'object', signal: 'signal' });
 
 /** Describes a log copy. It precedes the first record. */
 export interface LogStart {
@@ -51,7 +53,7 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
   private pieceBytes = 0;
 
   constructor(stream: string, options: LogOptions) {
-    checkOptions(options, { after: 'object', signal: 'signal' });
+    checkLogOptions(options, 'options', stream);
     const { after, signal } = options;
     this.signal = signal;
     this.stream = stream;

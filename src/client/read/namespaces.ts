@@ -4,6 +4,7 @@ import { proto } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
 import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { optionsCheck } from '../option-check.js';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {
@@ -24,6 +25,8 @@ export interface NamespacesOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+const checkNamespacesOptions = optionsCheck<NamespacesOptions>({ after: 'string', limit: 'any', signal: 'signal' });
+
 /** A list of namespaces, which goes on behind the last one with another node where one fails. */
 export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse, NamespaceSummary[]> {
   readonly signal: AbortSignal | undefined;
@@ -32,7 +35,7 @@ export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse
 
   constructor(stream: string, glob: string | undefined, options: NamespacesOptions) {
     checkOptions({ glob }, { glob: 'string' });
-    checkOptions(options, { after: 'string', signal: 'signal' });
+    checkNamespacesOptions(options, 'options', stream);
     if (glob !== undefined) compileGlob(glob, 'glob');
     const { after = '', limit = 0, signal } = options;
     this.signal = signal;

@@ -1,9 +1,10 @@
-import { type FlotillaError, invalidArgument } from '../../base/index.js';
+import type { FlotillaError } from '../../base/index.js';
 import { checkChannelName } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
-import { checkOptions } from '../arguments.js';
+import { portableTerm, proto } from '../../wire/index.js';
+import { wordOf } from '../arguments.js';
+import { optionsCheck } from '../option-check.js';
 import { countOf, idOf, timeOf } from './bounds.js';
-import { type FilterOptions, filterOf } from './filter-options.js';
+import { FILTER_KINDS, type FilterOptions, filterOf } from './filter-options.js';
 
 /** The filter, range and behaviour of a read. */
 export interface ReadOptions extends FilterOptions {
@@ -18,13 +19,13 @@ export interface ReadOptions extends FilterOptions {
   /** End at this id, inclusive. Cannot be combined with `endBefore` or `tail`. */
   readonly endAt?: string | undefined;
   /**
-   * Only events appended at or after this time (Unix milliseconds or a Date). It refers to log time, the highest
-   * timestamp up to an event, which never goes backwards on a leader change. `since` and `until` with the same value
-   * therefore split the stream without gaps or overlap.
+   * Only events appended at or after this time (Unix milliseconds, a Date, or text such as `2026-03-01` or `15m`). It
+   * refers to log time, the highest timestamp up to an event, which never goes backwards on a leader change. `since`
+   * and `until` with the same value therefore split the stream without gaps or overlap.
    */
-  readonly since?: number | Date | undefined;
+  readonly since?: number | Date | string | undefined;
   /** Only events appended before this log time. Cannot be combined with `tail`. */
-  readonly until?: number | Date | undefined;
+  readonly until?: number | Date | string | undefined;
   /** Read the same range newest first, so `limit` selects the newest events. Cannot be combined with `tail`. */
   readonly backwards?: boolean | undefined;
   /** The maximum number of results. Omit it or use 0 for no limit. */
@@ -66,10 +67,14 @@ export interface ReadOptions extends FilterOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Those that are checked for nothing but their type; the others say more of what is wrong. */
-const OPTIONS = {
+export const checkReadOptions = optionsCheck<ReadOptions>({
+  ...FILTER_KINDS,
+  since: 'any',
+  until: 'any',
+  limit: 'any',
+  last: 'any',
+  consistency: 'any',
   channel: 'string',
-  ignoreCase: 'boolean',
   startAfter: 'string',
   startAt: 'string',
   endBefore: 'string',
@@ -84,7 +89,7 @@ const OPTIONS = {
   onCaughtUp: 'function',
   onReconnect: 'function',
   signal: 'signal',
-} as const;
+});
 
 export interface ReadStarted {
   /** Whether a majority confirmed the end. */
@@ -102,18 +107,20 @@ const CONSISTENCIES = {
 
 /** Throws INVALID_ARGUMENT, which names the option. What goes together with what is for the node to say. */
 export function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
-  checkOptions(options, OPTIONS);
-  const { consistency, channel } = options;
-  if (consistency !== undefined && !Object.hasOwn(CONSISTENCIES, consistency)) {
-    throw invalidArgument(`consistency: ${String(consistency)} is not known; use "confirmed" or "local"`);
-  }
+  checkReadOptions(options, 'options', stream);
+  const { channel } = options;
+  const consistency = wordOf(options.consistency, ['confirmed', 'local'], 'consistency');
+  const filter = filterOf(options);
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol 0 is no bound; before 1 there is as little as before 0.
   const until = timeOf(options.until, 'until');
   return {
     stream,
     glob: '',
-    filter: filterOf(options),
+    filter:
+      filter.where.length === 0
+        ? filter
+        : { ...filter, where: filter.where.map((term) => portableTerm(term, 'where')) },
     channel: channel ?? '',
     startAfter: idOf(options.startAfter, 'startAfter'),
     startAt: idOf(options.startAt, 'startAt'),

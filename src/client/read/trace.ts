@@ -1,10 +1,11 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { checkOptions, checkText } from '../arguments.js';
+import { checkText } from '../arguments.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { optionsCheck } from '../option-check.js';
 
 export interface TraceOptions {
   /** Trace ancestors instead of descendants. */
@@ -16,6 +17,8 @@ export interface TraceOptions {
   /** Ends the trace with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
+
+const checkTraceOptions = optionsCheck<TraceOptions>({ up: 'boolean', depth: 'any', limit: 'any', signal: 'signal' });
 
 /** An event in a trace. Use `client.get(id)` to fetch its data. */
 export interface TracedEvent {
@@ -59,7 +62,7 @@ class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceRespons
 
   constructor({ stream, incarnation: { first: incarnation } }: ClientContext, id: string, options: TraceOptions) {
     checkText(id, 'id');
-    checkOptions(options, { up: 'boolean', signal: 'signal' });
+    checkTraceOptions(options, 'options', stream);
     const { up = false, depth = 0, limit = 0, signal } = options;
     this.signal = signal;
     checkCount(depth, 'depth');

@@ -1,13 +1,15 @@
 import { FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import { decodePayload, encodePayload } from '../../wire/index.js';
+import { decodePayload, invalidPayload } from '../../wire/index.js';
 import { checkOptions, checkText } from '../arguments.js';
-import type { EventInput } from '../produce/event-input.js';
+import { checkEventKeys, type EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
+import { warnOnce } from '../warnings.js';
 import type { EventForm } from './event-form.js';
 import type { EventAt, EventSchemas, InputAt, TypedEvent } from './event-types.js';
 import { NamespaceTemplate } from './namespace-template.js';
 import { isSchema, type StandardSchema, validate } from './standard-schema.js';
+import { storedData } from './stored-data.js';
 
 const DEFAULT_TYPE = 'application/json';
 
@@ -44,16 +46,19 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
     if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
     return inputs.map((input: EventInput, position) => {
       const field = `events[${position}]`;
-      checkOptions(input, {}, field);
+      checkEventKeys(input, field);
       const { namespace, data: value, contentType = DEFAULT_TYPE } = input;
       checkText(namespace, `${field}.namespace`);
-      const { schema } = this.find(namespace, `${field}.namespace`);
+      const { schema, template } = this.find(namespace, `${field}.namespace`);
       try {
-        const data = value === undefined ? undefined : encodePayload(value, contentType);
-        validate(schema, data && decodePayload(data, contentType));
+        const { data, isStable } = storedData(schema, value, contentType);
+        if (!isStable)
+          warnOnce(
+            `the schema of ${template.text} gives a different value on each read; pass generated values in data`,
+          );
         return { ...input, data, contentType: data && contentType };
       } catch (error) {
-        throw invalidArgument(`${field}.data: ${messageOf(error)}`, { cause: error });
+        throw invalidPayload(`${field}.data`, error);
       }
     });
   }

@@ -1,14 +1,15 @@
-import { Aggregate, type AggregateScope, type Evolve } from '../aggregate.js';
-import { checkOptions } from '../arguments.js';
+import { Aggregate, type AggregateOptions, type Evolve } from '../aggregates/aggregate.js';
+import type { AggregateScope } from '../aggregates/scope.js';
 import type { ClientContext } from '../connection/attempts.js';
 import type { CallOptions } from '../connection/signals.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
-import type { GroupOptions } from '../groups/group-options.js';
+import { checkGroupOptions, type GroupOptions } from '../groups/group-options.js';
+import type { OptionsCheck } from '../option-check.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event, EventIterator } from '../read/event.js';
-import type { ReadOptions } from '../read/read-options.js';
+import { checkReadOptions, type ReadOptions } from '../read/read-options.js';
 import type { EventDefinitions } from './event-definitions.js';
 import type { EventForm } from './event-form.js';
 import type { EventAt, EventSchemas, InputAt } from './event-types.js';
@@ -76,7 +77,7 @@ export class TypedClient<Schemas extends EventSchemas> {
   read<const Glob extends string = string>(
     options: WithGlob<ReadOptions, Glob> = {},
   ): TypedEvents<EventAt<Schemas, Glob>> {
-    return new TypedEvents(this.client.read(this.selecting(options)), this.formOf<Glob>());
+    return new TypedEvents(this.client.read(this.selecting(options, checkReadOptions)), this.formOf<Glob>());
   }
 
   /** One event by its id: see {@link FlotillaClient.get}. */
@@ -93,7 +94,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     name: string,
     options: WithGlob<GroupOptions, Glob> = {},
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
-    return new ConsumerGroup(this.context, name, this.selecting(options), this.formOf<Glob>());
+    return new ConsumerGroup(this.context, name, this.selecting(options, checkGroupOptions), this.formOf<Glob>());
   }
 
   /** Returns an aggregate over typed events. See {@link FlotillaClient.aggregate}. */
@@ -101,12 +102,17 @@ export class TypedClient<Schemas extends EventSchemas> {
     of: Scope,
     initial: State,
     evolve: Evolve<State, EventAt<Schemas, GlobOf<Scope>>>,
+    options?: AggregateOptions<State>,
   ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>> {
-    return new Aggregate(this.client, this.context, this.formOf<GlobOf<Scope>>(), { of, initial, evolve });
+    return new Aggregate(this.client, this.context, this.formOf<GlobOf<Scope>>(), { of, initial, evolve, options });
   }
 
-  private selecting<Options extends object>(options: Options & { readonly glob?: unknown }): Options {
-    checkOptions(options, {});
+  private selecting<Options extends object>(
+    options: Options & { readonly glob?: unknown },
+    check: OptionsCheck,
+  ): Options {
+    // Once the default glob is added, a misspelled one would look redundant.
+    check(options, 'options', this.context.stream);
     return { ...options, glob: options.glob ?? this.events.globs };
   }
 

@@ -69,7 +69,7 @@ export class PendingText {
   /** `separators`: how many bytes behind it were neither its own nor the next one's. */
   cut(separators = 0): JsonText {
     const { bytes } = this;
-    if (!isUtf8(bytes)) throw invalidArgument('body: is not UTF-8');
+    if (!isUtf8(bytes)) throw invalidArgument(`body: is not UTF-8 in line or element ${this.number + 1}`);
     const text = { text: bytes.toString('utf8'), number: ++this.number, bytes: bytes.byteLength + separators };
     this.length = 0;
     if (this.buffer.byteLength > PENDING_BYTES) this.buffer = Buffer.allocUnsafe(PENDING_BYTES);

@@ -18,6 +18,7 @@ export const NEW_EVENT: Schema = {
   type: 'object',
   properties: {
     ...NEW_EVENT_KEYS,
+    data: { description: 'a string is stored as text, and any other JSON value as application/json' },
     durable: { type: 'boolean', description: 'false: not stored, only for those who are listening now' },
   },
   required: ['namespace'],

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { findWord, invalidArgument, parseBoolean } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 
 type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
@@ -50,20 +50,22 @@ type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends
 
 /** Throws INVALID_ARGUMENT, which names `field` and what is in it, unless the value is what the schema asks for. */
 export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
-  check(schema, value, field);
-  return value as ValueOf<S>;
+  return check(schema, value, field) as ValueOf<S>;
 }
 
-function check(schema: Schema, value: unknown, field: string): void {
+/** Returns the value with its fixed words in their defined case. Arrays and objects are updated in place. */
+function check(schema: Schema, value: unknown, field: string): unknown {
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
     throw invalidArgument(`${field}: must be ${types.map((type) => NOUNS[type]).join(' or ')}`);
-  if (schema.enum !== undefined && !schema.enum.some((each) => each === value))
+  const word = findWord(schema.enum ?? [], value);
+  if (schema.enum !== undefined && word === undefined)
     throw invalidArgument(`${field}: ${excerpt(String(value))} is not one of ${schema.enum.join(', ')}`);
   if (typeof value === 'number') checkRange(schema, value, field);
   else if (Array.isArray(value))
-    for (const [at, item] of value.entries()) check(schema.items ?? {}, item, `${field}[${at}]`);
+    for (const [at, item] of value.entries()) value[at] = check(schema.items ?? {}, item, `${field}[${at}]`);
   else if (isObject(value)) checkKeys(schema, value, field);
+  return word ?? value;
 }
 
 function checkRange({ minimum = -Infinity, maximum = Infinity }: Schema, value: number, field: string): void {
@@ -71,7 +73,7 @@ function checkRange({ minimum = -Infinity, maximum = Infinity }: Schema, value: 
     throw invalidArgument(`${field}: ${value} is not a whole number from ${minimum} to ${maximum}`);
 }
 
-function checkKeys(schema: Schema, value: Readonly<Record<string, unknown>>, field: string): void {
+function checkKeys(schema: Schema, value: Record<string, unknown>, field: string): void {
   const { properties, required = [], additionalProperties } = schema;
   if (properties === undefined && additionalProperties === undefined) return;
   const missing = required.find((key) => !Object.hasOwn(value, key));
@@ -82,7 +84,7 @@ function checkKeys(schema: Schema, value: Readonly<Record<string, unknown>>, fie
       throw invalidArgument(
         `${field}: ${excerpt(key)} is unknown; valid keys: ${Object.keys(properties ?? {}).join(', ')}`,
       );
-    check(known, item, placeOf(field, key));
+    value[key] = check(known, item, placeOf(field, key));
   }
 }
 
@@ -138,8 +140,7 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
     const texts = query.getAll(name);
     if (schema.type !== 'array' && texts.length > 1) throw invalidArgument(`${name}: appears ${texts.length} times`);
     const value = schema.type === 'array' ? texts : converted(schema, texts[0] ?? '');
-    check(schema, value, name);
-    values[name] = value;
+    values[name] = check(schema, value, name);
   }
   return values as QueryOf<P>;
 }
@@ -147,6 +148,6 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
 /** What can't be converted stays a text, which {@link check} refuses. */
 function converted({ type }: Schema, text: string): unknown {
   if (type === 'integer' && /^-?\d{1,16}$/.test(text)) return Number(text);
-  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  if (type === 'boolean') return parseBoolean(text) ?? text;
   return text;
 }

@@ -95,7 +95,12 @@ export function apiRoute<const P extends Parameters = Record<never, never>>(
   run: (request: Request, query: QueryOf<P>) => Promise<Answer>,
 ): Route {
   const parameters = operation.query ?? ({} as P);
-  return { method, path, operation, run: async (request) => run(request, parseQuery(parameters, request.query)) };
+  const isQueryOnly = operation.query !== undefined && operation.body === undefined;
+  const checked: Route['run'] = async (request) => {
+    if (isQueryOnly) await request.body.requireEmpty(Object.keys(parameters));
+    return run(request, parseQuery(parameters, request.query));
+  };
+  return { method, path, operation, run: checked };
 }
 
 export function json(status: number, value: unknown, contentType = JSON_TYPE): Answer {

@@ -1,6 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
 import type { ReadTurns } from '../../stream/index.js';
+import { decodeText, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,
   type JsonCutter,
@@ -53,17 +55,31 @@ export class RequestBody {
   /** The whole body, a JSON value that is what the schema asks for. */
   async json<S extends Schema>(schema: S): Promise<ValueOf<S>> {
     this.typeAmong([JSON_TYPE]);
-    const pending = new PendingText();
-    for await (const piece of this.pieces(LIMITS.httpSettingsBytes)) pending.add(piece);
-    const { text } = pending.cut();
+    const text = await this.text();
     let value: unknown;
     try {
       value = JSON.parse(text);
     } catch (error) {
       throw invalidArgument(`${BODY}: not JSON: ${messageOf(error)}`, { cause: error });
     }
+    const repeated = repeatedKey(text);
+    if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);
     if (typeof value === 'object') this.subject = { ...value };
     return checkValue(schema, value, BODY);
+  }
+
+  /** Rejects a body on a route that reads only these query parameters. An empty object is allowed. */
+  async requireEmpty(parameters: readonly string[]): Promise<void> {
+    const { headers } = this.options.request;
+    if (Number(headers['content-length'] ?? 0) === 0 && headers['transfer-encoding'] === undefined) return;
+    if (/^(?:\{\s*\}|null|"")?$/.test((await this.text()).trim())) return;
+    throw invalidArgument(`${BODY}: this request takes no body; use the query parameters ${parameters.join(', ')}`);
+  }
+
+  private async text(): Promise<string> {
+    const pending = new PendingText();
+    for await (const piece of this.pieces(LIMITS.httpSettingsBytes)) pending.add(piece);
+    return decodeText(pending.bytes, BODY);
   }
 
   /** The whole body, which is the data of one event. */
@@ -76,7 +92,8 @@ export class RequestBody {
   /** Hands over each text of a body of many, and waits where `onText` returns a promise; see {@link JsonCutter}. */
   async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
     const cutter: JsonCutter = type === NDJSON_TYPE ? new LineCutter() : new ValueCutter();
-    for await (const piece of this.pieces(bytesMax)) await this.inTurns(cutter.take(piece), onText);
+    for await (const piece of this.pieces(bytesMax, new Utf8Converter(BODY)))
+      await this.inTurns(cutter.take(piece), onText);
     await this.inTurns(cutter.end(), onText);
     // What is made of all of them together takes its time, too.
     if (this.options.turns.isDue) await this.options.turns.next();
@@ -103,7 +120,7 @@ export class RequestBody {
   }
 
   /** A body with a bound is held as a whole, and has a time in which it must be there. */
-  private async *pieces(bytesMax: number): AsyncGenerator<Buffer, void, void> {
+  private async *pieces(bytesMax: number, converter?: Utf8Converter): AsyncGenerator<Uint8Array, void, void> {
     const { request, response, signal } = this.options;
     const tooLarge = () => new FlotillaError('MESSAGE_TOO_LARGE', `${BODY}: is larger than ${bytesMax} bytes`);
     if (Number(request.headers['content-length'] ?? 0) > bytesMax) throw tooLarge();
@@ -113,15 +130,16 @@ export class RequestBody {
     const { late, end } = isEndless ? NEVER_LATE : lateness(LIMITS.httpBodyMs);
     // Corruption shows only at the end, so a compressed upload of up to one batch is decoded before any of it is used.
     let isVerifying = isEndless && windowBytes > 0 && 'content-length' in request.headers;
-    const waiting: Buffer[] = [];
+    const waiting: Uint8Array[] = [];
     const hold = (bytes: number) =>
       isEndless && !isVerifying ? this.memory.holdBriefly(bytes) : this.memory.hold(bytes);
     try {
       if (windowBytes > 0) await hold(windowBytes);
       for (let bytes = 0; ; ) {
         const next = pieces.next().catch(refuse);
-        const { done, value: piece } = await (late === undefined ? next : Promise.race([next, late]));
-        if (done === true) return yield* waiting;
+        const { done, value } = await (late === undefined ? next : Promise.race([next, late]));
+        const piece = done === true ? converter?.end() : (converter?.take(value) ?? value);
+        if (piece === undefined || (done === true && piece.byteLength === 0)) return yield* waiting;
         if (signal.aborted) gone();
         bytes += piece.byteLength;
         if (bytes > bytesMax) throw tooLarge();

@@ -1,6 +1,6 @@
 import { type Caller, type ErrorCode, FlotillaError, invalidArgument, LIMITS, NOBODY } from '../../base/index.js';
 import type { Service } from '../../service/index.js';
-import { parseRecord, sentEventFromValue } from '../../wire/index.js';
+import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
@@ -87,7 +87,7 @@ export class SocketSession {
         if (text === undefined) throw invalidArgument('message: send JSON as text, not as bytes');
         const message = Object.fromEntries(parseRecord(text, 'message'));
         about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
-        await this.take(message['op'], message);
+        await this.take(message['op'], message, text);
         if (this.caller !== NOBODY) clearTimeout(late);
       } catch (error) {
         if (!isRefusal(error)) throw error;
@@ -96,7 +96,7 @@ export class SocketSession {
     }
   }
 
-  private async take(op: unknown, message: unknown): Promise<void> {
+  private async take(op: unknown, message: unknown, text: string): Promise<void> {
     const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
       checkValue(MESSAGES[name], message, name) as Message<Op>;
     if (op === 'authenticate') {
@@ -114,7 +114,7 @@ export class SocketSession {
       case 'unsubscribe':
         return this.find(check(op).id).ending.abort();
       case 'publish':
-        return await this.publish(check(op));
+        return await this.publish(check(op), text);
       case 'ack': {
         const { id, ref = '', count = 0, ...answers } = check(op);
         await this.find(id).of.answer({ ref, count, ...settlementOf(answers) });
@@ -125,9 +125,11 @@ export class SocketSession {
     }
   }
 
-  private async publish({ ref, events }: Message<'publish'>): Promise<void> {
+  private async publish({ ref }: Message<'publish'>, text: string): Promise<void> {
     const { service, stream, socket } = this.options;
-    const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromValue(each, `events[${at}]`)));
+    // Parsing has rounded the numbers in the events' data.
+    const events = elementTexts(valueText(text, 'events') ?? '[]');
+    const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromJson(each, `events[${at}]`)));
     const outcome = await this.answered(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
       isDurable
         ? receiptToJson(await service.events.append(this.caller, { stream, content }))

@@ -1,5 +1,5 @@
 import type { Document, Pair } from 'yaml';
-import { LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
 import type { SourceReading, Written } from './server-config.js';
 import { yaml } from './yaml-library.js';
@@ -10,6 +10,7 @@ export function settingsOfFile(path: string, read: (path: string) => string): So
   try {
     text = read(path);
   } catch (error) {
+    if (error instanceof FlotillaError) return { settings: new Map(), problems: [`--config ${error.message}`] };
     return {
       settings: new Map(),
       problems: [`--config ${path}: can't be read (${messageOf(error)}); check the path and its permissions`],
@@ -60,6 +61,8 @@ function keyOf({ key }: Pair): { key: string; offset: number | undefined } {
 
 /** The JavaScript value of a node. Aliases are resolved a few times at most: nested ones can stand for gigabytes. */
 function plain(node: unknown, document: Document): unknown {
+  // YAML reads 100.000 as 100, but its author may mean a hundred thousand.
+  if (yaml().isScalar(node) && /^\d+\.\d{3}$/.test(node.source ?? '')) return node.source;
   if (node !== null && typeof node === 'object' && 'toJS' in node && typeof node.toJS === 'function') {
     return node.toJS(document, { maxAliasCount: LIMITS.configFileAliases });
   }

@@ -38,12 +38,22 @@ export function withCurrentContext(text: string, name: string): string {
   return document.toString({ lineWidth: 0 });
 }
 
+/** The same file without a context. If that was the current one, none is current afterwards. */
+export function withoutContext(text: string, name: string): string {
+  const document = documentOf(text);
+  document.deleteIn(['contexts', name]);
+  if (document.get(CURRENT) === name) document.delete(CURRENT);
+  return document.toString({ lineWidth: 0 });
+}
+
 const ALIASES = { maxAliasCount: LIMITS.configFileAliases };
 
 function documentOf(text: string): Document {
   const { isMap, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
+  // The default schema would read the stream 007 as the number 7.
+  const strings = { schema: 'failsafe', customTags: ['null' as const] };
+  const document = parseDocument(text, { ...strings, lineCounter: lines, prettyErrors: false });
   const [problem] = [...document.errors, ...document.warnings];
   if (problem !== undefined)
     throw new Error(`line ${lines.linePos(problem.pos[0]).line} is not valid YAML (${problem.code})`);
@@ -56,9 +66,8 @@ function contextIn(said: unknown, place: string): Context {
   const known = CONTEXT_OPTIONS.flatMap((option) => {
     const { [option]: value = undefined } = record;
     if (value === undefined) return [];
-    if (typeof value !== 'string' && typeof value !== 'number')
-      throw new Error(`${place}.${option} must be a single value`);
-    return [[option, String(value)] as const];
+    if (typeof value !== 'string') throw new Error(`${place}.${option} must be a single value`);
+    return [[option, value] as const];
   });
   requireNone(
     Object.fromEntries(Object.entries(record).filter(([key]) => !isContextOption(key))),

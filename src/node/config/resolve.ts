@@ -15,6 +15,7 @@ import {
   durationOrZero,
   flag,
   host,
+  limit,
   logLevels,
   networks,
   optional,
@@ -60,9 +61,9 @@ const READERS = {
   'segment-bytes': optional(size(LIMITS.segmentBytesMin, LIMITS.segmentBytesMax)),
   'min-free-space': optional(size(LIMITS.minFreeBytesMin, LIMITS.minFreeBytesMax)),
   'max-event-bytes': size(1, LIMITS.eventDataBytesMax),
-  'max-events': optional(count(1, Number.MAX_SAFE_INTEGER)),
-  'max-bytes': optional(size(1, Number.MAX_SAFE_INTEGER)),
-  'max-age': optional(duration(1, Number.MAX_SAFE_INTEGER)),
+  'max-events': limit(count(1, Number.MAX_SAFE_INTEGER)),
+  'max-bytes': limit(size(1, Number.MAX_SAFE_INTEGER)),
+  'max-age': limit(duration(1, Number.MAX_SAFE_INTEGER)),
   log: logLevels,
   'log-dest': optional(text),
   'status-log': optional(ownStream),
@@ -151,6 +152,15 @@ function strayVariables(environment: Environment): string[] {
       !known.has(name) &&
       !/^(SERVICE|PORT)_/.test(name.slice(ENVIRONMENT_PREFIX.length)),
   );
+}
+
+/** Kubernetes sets FLOTILLA_PORT to a tcp:// URL for a service named flotilla, which is not a mistake. */
+function unprefixedWarnings(environment: Environment): string[] {
+  return OPTION_NAMES.map(environmentName).flatMap((name) => {
+    const short = name.replace('_SERVER', '');
+    const value = environment[short];
+    return value && !value.startsWith('tcp://') && !environment[name] ? [`${short} has no effect; use ${name}`] : [];
+  });
 }
 
 /** Complete where it adds no problem. */
@@ -279,6 +289,7 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
     statusLog: values['status-log'],
     warnings: [
       ...strayVariables(env).map((name) => `${name} is not a known setting and has no effect`),
+      ...unprefixedWarnings(env),
       ...reachWarnings(advertise, values['peer-addr']),
     ],
   };

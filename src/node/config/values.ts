@@ -1,10 +1,15 @@
 import {
   type ActorId,
   actorId,
+  COUNT_UNITS,
   DURATION_UNITS,
+  findWord,
+  isUnlimited,
   LIMITS,
+  parseBoolean,
   parseQuantity,
   parseRateLimits,
+  quantityHint,
   SIZE_UNITS,
   type Units,
 } from '../../base/index.js';
@@ -33,6 +38,11 @@ function list<T>(read: (texts: readonly string[]) => T, max: number): Reader<T> 
   };
 }
 
+/** A list whose values never contain commas, so that commas can separate them as they do in the environment. */
+function commaList<T>(read: (texts: readonly string[]) => T, max: number): Reader<T> {
+  return list((texts) => list(read, max)(texts.flatMap((each) => each.split(','))), max);
+}
+
 function isWord(written: unknown): boolean {
   return typeof written === 'string' || typeof written === 'number';
 }
@@ -42,6 +52,11 @@ export function optional<T>(read: Reader<T>): Reader<T | undefined> {
   return (written) => (written === undefined ? undefined : read(written));
 }
 
+/** A retention limit, which `none` leaves unset. */
+export function limit(read: Reader<number>): Reader<number | undefined> {
+  return optional((written) => (isUnlimited(written) ? undefined : read(written)));
+}
+
 export const text = word((value) => {
   if (value === '') throw new Error('is empty');
   if (value.includes('\0')) throw new Error('contains a NUL character');
@@ -49,8 +64,8 @@ export const text = word((value) => {
 });
 
 export const flag = word((value) => {
-  if (value === 'true' || value === '1') return true;
-  if (value === 'false' || value === '0') return false;
+  const isSet = parseBoolean(value);
+  if (isSet !== undefined) return isSet;
   throw new Error(`${JSON.stringify(value)} is neither true nor false`);
 });
 
@@ -73,15 +88,15 @@ export const portOrZero = word((value) => parsePort(value, 0));
 export const address: Reader<Address> = word(parseAddress);
 
 /** Distinct addresses in their one spelling. */
-export const addresses = list(
+export const addresses = commaList(
   (values) => [...new Set(values.map((value) => formatAddress(parseAddress(value))))],
   LIMITS.peerAddresses,
 );
 
 /** As browsers write them. */
-export const origins = list((values) => values.map(parseOrigin), LIMITS.corsOrigins);
+export const origins = commaList((values) => values.map(parseOrigin), LIMITS.corsOrigins);
 
-export const networks = list((values) => values.map(parseNetwork), LIMITS.webhookNetworks);
+export const networks = commaList((values) => values.map(parseNetwork), LIMITS.webhookNetworks);
 
 export const rateLimits = list(parseRateLimits, LIMITS.rateLimits);
 
@@ -103,7 +118,7 @@ export const actor: Reader<ActorId> = word((value) => {
 
 /** A bare number. */
 export function count(min: number, max: number): Reader<number> {
-  return quantity({ units: new Map([['', 1]]), what: 'a whole number', min, max, show: String });
+  return quantity({ units: COUNT_UNITS, what: 'a whole number', min, max, show: String });
 }
 
 /** Bytes. */
@@ -133,13 +148,22 @@ export function durationOrZero(min: number, max: number): Reader<number> {
   return quantity({ ...DURATION, min, max, zero: true });
 }
 
+const LEVEL_SYNONYMS = new Map<string, LogLevel>([
+  ['information', 'info'],
+  ['warning', 'warn'],
+  ['err', 'error'],
+  ['off', 'silent'],
+  ['none', 'silent'],
+]);
+
 /** LEVEL for all modules, MODULE=LEVEL for one; of several for the same the last one holds. */
-export const logLevels: Reader<LogLevels> = list((values) => {
+export const logLevels: Reader<LogLevels> = commaList((values) => {
   let general: LogLevel = 'info';
   const modules: Partial<Record<LogModule, LogLevel>> = {};
   for (const value of values) {
     const equals = value.indexOf('=');
-    const level = oneOf(LOG_LEVELS, value.slice(equals + 1), 'log level');
+    const name = value.slice(equals + 1);
+    const level = LEVEL_SYNONYMS.get(name.trim().toLowerCase()) ?? oneOf(LOG_LEVELS, name, 'log level');
     if (equals < 0) general = level;
     else modules[oneOf(LOG_MODULES, value.slice(0, equals), 'module')] = level;
   }
@@ -147,7 +171,7 @@ export const logLevels: Reader<LogLevels> = list((values) => {
 }, LOG_MODULES.length * 4);
 
 function oneOf<Word extends string>(words: readonly Word[], text: string, what: string): Word {
-  const found = words.find((word) => word === text);
+  const found = findWord(words, text);
   if (found !== undefined) return found;
   throw new Error(`${JSON.stringify(text)} is not a valid ${what}; use one of ${words.join(', ')}`);
 }
@@ -166,7 +190,7 @@ interface Quantity {
 function quantity({ units, what, min, max, show, zero }: Quantity): Reader<number> {
   return word((value) => {
     const amount = zero && value === '0' ? 0 : parseQuantity(value, units);
-    if (amount === undefined) throw new Error(`${JSON.stringify(value)} is not ${what}`);
+    if (amount === undefined) throw new Error(`${JSON.stringify(value)} is not ${what}${quantityHint(value, units)}`);
     if (zero && amount === 0) return 0;
     if (amount < min || amount > max)
       throw new Error(`${JSON.stringify(value)} is out of range; it must be from ${show(min)} to ${show(max)}`);
@@ -175,6 +199,6 @@ function quantity({ units, what, min, max, show, zero }: Quantity): Reader<numbe
 }
 
 function formatSize(bytes: number): string {
-  const [unit, factor] = [...SIZE_UNITS].findLast(([, each]) => bytes >= each && bytes % each === 0) ?? ['', 1];
+  const [unit, factor] = SIZE_UNITS.printed.findLast(([, each]) => bytes >= each && bytes % each === 0) ?? ['', 1];
   return unit === '' ? String(bytes) : `${bytes / factor}${unit}`;
 }

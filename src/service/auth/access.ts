@@ -5,6 +5,7 @@ import {
   type Caller,
   checkRange,
   FlotillaError,
+  findWord,
   invalidArgument,
   LIMITS,
   messageOf,
@@ -274,7 +275,8 @@ export function checkPermissions(permissions: readonly UncheckedPermission[]): P
   const { length } = permissions;
   if (length < 1 || length > LIMITS.permissions)
     throw invalidArgument(`permissions: got ${length}; expected 1 to ${LIMITS.permissions}`);
-  return permissions.map(({ actions, streams, namespaces }, at) => {
+  return permissions.map(({ actions: written, streams, namespaces }, at) => {
+    const actions = written.map((action) => findWord(ACTIONS_AND_ROLES, action) ?? action);
     const field = `permissions[${at}]`;
     const unknown = actions.find((action) => !ACTIONS_AND_ROLES.some((each) => each === action));
     if (unknown !== undefined)

@@ -45,6 +45,7 @@ export class TokenUseCases {
   async createToken(caller: Caller, request: NewToken, address: string): Promise<CreatedToken> {
     const { user = '', password = '', permissions = [], lifetimeMs } = request;
     if (user === '') requireCaller(caller);
+    if (user === '' && password !== '') throw invalidArgument('password: requires user');
     const { keys } = this.options;
     if (keys === undefined)
       throw invalidArgument('tokens are unavailable because a cluster without a key does not authenticate callers');

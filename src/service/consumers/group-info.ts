@@ -89,12 +89,12 @@ const DEFAULTS: Omit<GroupSettings, 'filter'> = {
 /** `given`: what of them changes. Throws INVALID_ARGUMENT. */
 export function changedSettings(settings: GroupSettings, given: NewGroupSettings): GroupSettings {
   const changes = Object.entries(given).filter(([, value]) => value !== undefined);
-  return settingsOf({ ...settings, ...Object.fromEntries(changes) });
+  return settingsOf({ ...settings, ...Object.fromEntries(changes) }, settings);
 }
 
 /** With every default written out, so that settings that are the same look so. Throws INVALID_ARGUMENT. */
-export function settingsOf({ filter = {}, ...given }: NewGroupSettings): GroupSettings {
-  const stored = storedFilter(filter);
+export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing?: GroupSettings): GroupSettings {
+  const stored = storedFilter(filter, existing?.filter);
   const order = given.order ?? DEFAULTS.order;
   if (!isOrder(order)) throw invalidArgument(`order: ${String(order)} is not one of ${GROUP_ORDERS.join(', ')}`);
   const numberOf = (name: Exclude<keyof typeof DEFAULTS, 'order'>): number => {

@@ -137,7 +137,7 @@ export function onConfirmedLeader<Request, Answer>(
 
 async function create(stream: Stream, { name, settings, start }: NewGroup, scope?: Scope): Promise<GroupInfo> {
   const filter = filterWithin(settings.filter ?? {}, scope);
-  const wanted = settingsOf({ ...settings, filter });
+  const wanted = settingsOf({ ...settings, filter }, stream.state.groups.get(name)?.settings);
   checkGroupName(name, 'name');
   const { groups } = stream.state;
   if (groups.get(name) === undefined && groups.size >= LIMITS.consumerGroups)

@@ -66,8 +66,8 @@ export class ChannelUseCases {
 
 async function create(stream: Stream, { name, filter = {} }: NewChannel): Promise<Channel> {
   checkChannelName(name, 'name');
-  const wanted = storedFilter(filter);
   await stream.group.confirmReadIndex();
+  const wanted = storedFilter(filter, stream.state.channels.find((each) => each.name === name)?.filter);
   const known = knownChannel(stream, name, wanted);
   if (known !== undefined) return known;
   await change(stream, { action: 'create', name, filter: wanted });

@@ -71,8 +71,12 @@ export interface ReadPlan
 }
 
 /** The filter, of which a reader that may not see all namespaces gets only what is among its own. */
-export function filterFor(terms: FilterTerms, scope: Scope | undefined): Pick<ReadPlan, 'filter' | 'filterKey'> {
-  const whole = compileFilter(terms);
+export function filterFor(
+  terms: FilterTerms,
+  scope: Scope | undefined,
+  compile = compileFilter,
+): Pick<ReadPlan, 'filter' | 'filterKey'> {
+  const whole = compile(terms);
   const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
   return { filter, filterKey: JSON.stringify([terms, scope?.globs]) };
 }
@@ -177,6 +181,8 @@ export interface ReadStarted {
   readonly endId: EventId | undefined;
   /** Whether a majority confirmed that end. */
   readonly confirmed: boolean;
+  /** The counter of the first retained event. Absent if a node older than 0.2.0 serves the read. */
+  readonly firstCounter?: number;
 }
 
 /** The reader, which takes at its own pace. */

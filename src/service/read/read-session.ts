@@ -69,6 +69,7 @@ export class ReadSession {
       incarnation: stream.group.incarnation,
       endId: await this.endId(end.index),
       confirmed: end.confirmed,
+      firstCounter: stream.first.firstCounter,
     });
     try {
       await this.send(range, latest);

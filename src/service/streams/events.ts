@@ -3,7 +3,7 @@ import { checkProducerName, type Event, type EventId, parseEventId } from '../..
 import { VERSION_4 } from '../../machine/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import type { proto } from '../../wire/index.js';
+import { compileStoredFilter, type proto } from '../../wire/index.js';
 import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import { countEvents } from '../auth/rate-limits.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
@@ -189,7 +189,7 @@ export class EventUseCases {
       }).run();
     const subscribe = async (): Promise<void> => {
       const found = await findChannel(stream, channel, plan.consistency === 'local');
-      const filter = filterFor(found.filter, scope);
+      const filter = filterFor(found.filter, scope, compileStoredFilter);
       await stream.subscribers.run(found, signal, (ended) => send({ ...plan, ...filter }, ended));
     };
     metrics.readStreams.inc();

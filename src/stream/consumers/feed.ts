@@ -1,6 +1,6 @@
 import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js';
 import { type CounterRange, isIn } from '../../machine/stream/index.js';
-import { compileFilter, type Filter, type FilterTerms } from '../../wire/index.js';
+import { compileStoredFilter, type Filter, type FilterTerms } from '../../wire/index.js';
 import { type EventIndex, Search } from '../event-index/index.js';
 import { inTurns, type ReadTurns } from '../read-turns.js';
 import { firstOf, isOvertaken, type StreamGroup } from '../stream-group.js';
@@ -44,7 +44,7 @@ export class Feed {
 
   constructor(options: FeedOptions) {
     this.options = options;
-    this.filter = compileFilter(options.filter);
+    this.filter = compileStoredFilter(options.filter);
     this.matching = new Search(options.index, this.filter.namespaces, { turns: options.turns });
     this.replays = new Replays(options, options.name);
     this.through = options.position;

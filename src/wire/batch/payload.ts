@@ -1,5 +1,6 @@
 import { Packr } from 'msgpackr';
-import { messageOf } from '../../base/index.js';
+import { type FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.js';
 
 /** How values become bytes, and bytes values. Both throw anything where there is no such form. */
 interface Codec {
@@ -12,12 +13,14 @@ const packr = new Packr({ useRecords: false, moreTypes: false, bundleStrings: fa
 /** U+FEFF in front is a mark of the encoding to JSON and other texts. */
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
+function requireRepresentable(value: unknown, encoding: 'json' | 'msgpack'): void {
+  const problem = findUnrepresentable(value, encoding);
+  if (problem !== undefined) throw problem;
+}
+
 const JSON_TEXT: Codec = {
   encode(value) {
-    // Of a Map, an ArrayBuffer or a promise JSON.stringify makes an empty object, and says nothing.
-    const kind = Object.prototype.toString.call(value).slice(8, -1);
-    const hasForm = typeof value !== 'object' || value === null || 'toJSON' in value;
-    if (!hasForm && kind !== 'Object' && kind !== 'Array') throw new TypeError(`it is a ${kind}`);
+    requireRepresentable(value, 'json');
     const text: string | undefined = JSON.stringify(value);
     if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
     return Buffer.from(text, 'utf8');
@@ -26,14 +29,18 @@ const JSON_TEXT: Codec = {
 };
 
 const MESSAGE_PACK: Codec = {
-  // What the packer returns is part of a larger buffer, which it would keep alive.
-  encode: (value) => Uint8Array.from(packr.pack(value)),
+  encode(value) {
+    requireRepresentable(value, 'msgpack');
+    // The packer returns part of a larger buffer, which it would keep alive.
+    return Uint8Array.from(packr.pack(value));
+  },
   decode: (data) => packr.unpack(data),
 };
 
 const TEXT: Codec = {
   encode(value) {
     if (typeof value !== 'string') throw new TypeError('it is not a string');
+    if (/\p{Surrogate}/u.test(value)) throw new TypeError('it contains a lone surrogate');
     return Buffer.from(value, 'utf8');
   },
   decode: (data) => utf8.decode(data),
@@ -49,7 +56,7 @@ const BYTES: Codec = {
 
 /** JSON, MessagePack and texts; whatever else there is stays bytes. */
 function codecOf(contentType: string): Codec {
-  if (isJsonType(contentType)) return JSON_TEXT;
+  if (contentType === 'application/json' || isJsonType(contentType)) return JSON_TEXT;
   const [type, subtype] = partsOf(contentType);
   if (/^(x-|vnd\.)?msgpack$/.test(subtype)) return MESSAGE_PACK;
   return type === 'text' ? TEXT : BYTES;
@@ -76,7 +83,13 @@ export function encodePayload(value: unknown, contentType: string): Uint8Array {
   }
 }
 
-/** The opposite. Throws a TypeError where the data is not what its type says. */
+/** Converts a failure to encode the value of `field` into an error that names the offending part. */
+export function invalidPayload(field: string, error: unknown): FlotillaError {
+  const path = error instanceof Error && error.cause instanceof UnrepresentableValue ? error.cause.path : '';
+  return invalidArgument(`${field}${path}: ${messageOf(error)}`, { cause: error });
+}
+
+/** The opposite of {@link encodePayload}. Throws a TypeError where the data is not what its type says. */
 export function decodePayload(data: Uint8Array, contentType: string): unknown {
   try {
     return codecOf(contentType).decode(data);

@@ -1,12 +1,13 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, type NamespaceFilter, type NamespaceTerms } from '../../event/index.js';
 import { compileCondition, type EventCondition } from './event-condition.js';
+import { parseStoredTerm, parseTerm } from './where-term.js';
 
 /** Selects the events that satisfy all given options. */
 export interface FilterTerms extends NamespaceTerms {
   /** Any of these. */
   readonly types?: readonly string[] | undefined;
-  /** All of these, each `FIELD OP VALUE`: see {@link compileCondition}. */
+  /** All of these, each `FIELD OP VALUE`. */
   readonly where?: readonly string[] | undefined;
 }
 
@@ -18,11 +19,20 @@ export interface Filter {
 
 /** Throws INVALID_ARGUMENT, which names the term that is wrong, such as `where[2]`. */
 export function compileFilter(terms: FilterTerms): Filter {
+  return compile(terms, parseTerm);
+}
+
+/** Compiles the filter of a channel, consumer group or webhook, which an earlier release may have stored. */
+export function compileStoredFilter(terms: FilterTerms): Filter {
+  return compile(terms, parseStoredTerm);
+}
+
+function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
   checkCount(terms);
   const namespaces = compileNamespaces(terms);
   checkBytes(terms);
   const { types = [], where = [] } = terms;
-  const conditions = where.map((term, at) => compileCondition(term, `where[${at}]`));
+  const conditions = where.map((term, at) => compileCondition(parse(term, `where[${at}]`)));
   if (types.length === 0 && conditions.length === 0) return { namespaces };
   return {
     namespaces,

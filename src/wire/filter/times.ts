@@ -1,3 +1,5 @@
+import { invalidArgument } from '../../base/index.js';
+
 /** Numbers from here to there are taken for UTC milliseconds: from 1973 to the year 33658. */
 const PLAUSIBLE_FROM_MS = 1e11;
 const PLAUSIBLE_BEFORE_MS = 1e15;
@@ -20,4 +22,9 @@ export function timeProblem(number: number): string | undefined {
 
 function isPlausible(timeMs: number): boolean {
   return timeMs >= PLAUSIBLE_FROM_MS && timeMs < PLAUSIBLE_BEFORE_MS;
+}
+
+/** Throws INVALID_ARGUMENT if a field in Unix milliseconds holds a present-day time in seconds. */
+export function refuseSeconds(timeMs: number, field: string): void {
+  if (timeMs >= 1e9 && timeMs < 1e10) throw invalidArgument(`${field}: ${timeMs} ${timeProblem(timeMs)}`);
 }

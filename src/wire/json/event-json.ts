@@ -9,7 +9,8 @@ import {
   type NonDurableEvent,
   parseEventId,
 } from '../../event/index.js';
-import { repeatedKey } from './json-keys.js';
+import { isJsonType } from '../batch/payload.js';
+import { repeatedKey, valueText } from './json-keys.js';
 
 /**
  * An event's JSON form, with keys in this order. Data that is not UTF-8, or has tens of thousands of control
@@ -84,8 +85,13 @@ const KEYS = ['id', 'parentId', 'namespace', 'timestamp', 'type', 'contentType',
  * Reads one line of JSON as an event to append; still to be checked by `checkNewEvent`. A line without a namespace
  * takes `defaultNamespace`. Throws INVALID_ARGUMENT, which names `field`, such as `line 3`, and the key.
  */
-export function newEventFromJson(line: string, field: string, defaultNamespace?: string): NewEvent {
-  return newEventOf(parseRecord(line, field), field, defaultNamespace);
+export function newEventFromJson(
+  line: string,
+  field: string,
+  defaultNamespace?: string,
+  defaultContentType?: string,
+): NewEvent {
+  return newEventOf(eventRecord(line, field, defaultContentType), field, defaultNamespace);
 }
 
 /** An event that somebody has sent, and whether it is to be stored. */
@@ -96,15 +102,7 @@ export interface SentEvent {
 
 /** Like {@link newEventFromJson}, with one key more: `durable`. */
 export function sentEventFromJson(line: string, field: string): SentEvent {
-  return sentEventOf(parseRecord(line, field), field);
-}
-
-/** The same, of what was parsed already. */
-export function sentEventFromValue(value: unknown, field: string): SentEvent {
-  return sentEventOf(recordOf(value, field), field);
-}
-
-function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
+  const record = eventRecord(line, field);
   const isDurable = record.get('durable') ?? true;
   if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: must be true or false`);
   record.delete('durable');
@@ -112,10 +110,30 @@ function sentEventOf(record: Map<string, unknown>, field: string): SentEvent {
   return { event: newEventOf(record, field, ''), isDurable };
 }
 
-/** Like {@link newEventFromJson}, with the id that the event had; undefined where the line tells of none. */
-export function exportedEventFromJson(line: string, field: string): { id: EventId | undefined; event: NewEvent } {
+/** A line of an export, with the id and time that its event had. */
+export interface ExportedEvent {
+  readonly id: EventId | undefined;
+  readonly timestamp?: unknown;
+  readonly event: NewEvent;
+}
+
+export function exportedEventFromJson(line: string, field: string): ExportedEvent {
+  const record = eventRecord(line, field);
+  return { id: idOf(record, 'id', field), timestamp: record.get('timestamp'), event: newEventOf(record, field) };
+}
+
+/** Parses an event. If its `data` is a JSON value other than a string, that is replaced by its text as written. */
+function eventRecord(line: string, field: string, defaultContentType?: string): Map<string, unknown> {
   const record = parseRecord(line, field);
-  return { id: idOf(record, 'id', field), event: newEventOf(record, field) };
+  if (defaultContentType !== undefined) record.set('contentType', record.get('contentType') ?? defaultContentType);
+  const data = record.get('data');
+  if (data === undefined || typeof data === 'string' || (data === null && record.get('dataBase64'))) return record;
+  const contentType = textOf(record, 'contentType', field) || 'application/json';
+  if (!isJsonType(contentType))
+    throw invalidArgument(
+      `${field}.data: must be a string, because the contentType ${excerpt(contentType)} is not JSON`,
+    );
+  return record.set('data', valueText(line, 'data')).set('contentType', contentType);
 }
 
 function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
@@ -144,7 +162,6 @@ export function parseRecord(line: string, field: string): Map<string, unknown> {
     throw invalidArgument(`${field}: not JSON: ${messageOf(error)}`, { cause: error });
   }
   const record = recordOf(value, field);
-  // Data is a string here: what it holds, JSON or not, is the producer's own.
   const repeated = repeatedKey(line);
   if (repeated !== undefined) throw invalidArgument(`${field}: duplicate key ${excerpt(repeated)}`);
   return record;
@@ -161,13 +178,13 @@ function idOf(record: ReadonlyMap<string, unknown>, key: string, field: string):
 }
 
 function textOf(record: ReadonlyMap<string, unknown>, key: string, field: string): string | undefined {
-  const value = record.get(key);
+  const value = record.get(key) ?? undefined;
   if (value !== undefined && typeof value !== 'string') throw invalidArgument(`${field}.${key}: must be a string`);
   return value;
 }
 
 function metadataOf(record: ReadonlyMap<string, unknown>, field: string): ReadonlyMap<string, string> | undefined {
-  const value = record.get('metadata');
+  const value = record.get('metadata') ?? undefined;
   if (value === undefined) return undefined;
   if (!isRecord(value)) throw invalidArgument(`${field}.metadata: must be an object of strings`);
   const metadata = new Map<string, string>();

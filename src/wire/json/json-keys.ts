@@ -43,6 +43,22 @@ export function valueText(json: string, key: string): string | undefined {
   return undefined;
 }
 
+/** The elements of an array in valid JSON, as they were written. */
+export function elementTexts(json: string): string[] {
+  const elements: string[] = [];
+  let begin = json.indexOf('[') + 1;
+  for (let at = begin, depth = 1; depth > 0 && at < json.length; at++) {
+    const character = json[at];
+    if (character === '"') at = endOfString(json, at);
+    else if (character === '{' || character === '[') depth++;
+    else if (character === '}' || character === ']') depth--;
+    if (depth > 1 || (depth === 1 && character !== ',')) continue;
+    elements.push(json.slice(begin, at).trim());
+    begin = at + 1;
+  }
+  return elements[0] === '' ? [] : elements;
+}
+
 const COLON = /[ \t\r\n]*:/y;
 
 /** Position of the quote that ends the string which begins at `start`: the first with an even number of `\` before. */

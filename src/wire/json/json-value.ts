@@ -1,8 +1,5 @@
 import type { Work } from '../../base/index.js';
 
-/** What a place in a JSON text may hold that can be compared. */
-export type JsonScalar = string | number | boolean | null;
-
 /** An object or an array that is open. */
 interface Container {
   readonly isObject: boolean;
@@ -22,13 +19,13 @@ const ESCAPE = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 const LITERALS = ['true', 'false', 'null'];
 
 /**
- * The value at a path of a JSON text (RFC 8259): keys, and positions in arrays. Undefined where the text is no JSON, or
- * has no such value there; an object or an array is none. Of a key that comes twice the last counts, as in JSON.parse,
- * which takes up to a second for a text of 1 MiB, as nothing can interrupt it: here nothing is made of the rest.
+ * Returns the string, number or literal at a path of keys and array indexes, as it is written in a JSON text. Undefined
+ * if there is none or the text is not JSON. Of duplicate keys the last one counts. JSON.parse is not used because it
+ * rounds numbers and can block for a second on 1 MiB.
  */
-export function* jsonValueAt(text: string, path: readonly string[]): Work<JsonScalar | undefined> {
+export function* jsonScalarAt(text: string, path: readonly string[]): Work<string | undefined> {
   const open: Container[] = [];
-  let found: JsonScalar | undefined;
+  let found: string | undefined;
   let isOnPath = true;
   let at = 0;
   let rested = 0;
@@ -50,7 +47,7 @@ export function* jsonValueAt(text: string, path: readonly string[]): Work<JsonSc
     } else {
       const end = scalarEnd(text, at);
       if (end === -1) return undefined;
-      if (isOnPath && open.length === path.length) found = JSON.parse(text.slice(at, end)) as JsonScalar;
+      if (isOnPath && open.length === path.length) found = text.slice(at, end);
       at = spaceEnd(text, end);
     }
     // A value has ended, or stands empty at its close; whatever ends with it ends, too.

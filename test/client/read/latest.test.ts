@@ -6,7 +6,10 @@ import { EventRead } from '../../../src/client/read/event-read.js';
 test('a tail with latest resumes with it until it has caught up, and then after the end of that attempt', () => {
   const read = new EventRead(contextOf({}), { latest: true, tail: true });
   const start = (endId: string): unknown =>
-    read.take({ content: { $case: 'started', value: { incarnation: 'i', endId, confirmed: true } } }, 'a:1');
+    read.take(
+      { content: { $case: 'started', value: { incarnation: 'i', endId, confirmed: true, firstCounter: 1 } } },
+      'a:1',
+    );
   const catchUp = (): unknown => read.take({ content: { $case: 'caughtUp', value: {} } }, 'a:1');
   const next = (): unknown[] => [read.request().latest, read.request().startAfter];
   start('5.1');

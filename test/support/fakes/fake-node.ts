@@ -231,7 +231,7 @@ export class FakeNode {
     await stream.send({
       content: {
         $case: 'started',
-        value: { incarnation: this.log.incarnation, endId: log.lastId, confirmed: this.confirmed },
+        value: { incarnation: this.log.incarnation, endId: log.lastId, confirmed: this.confirmed, firstCounter: 1 },
       },
     });
     let next = 0;

@@ -137,6 +137,7 @@ export interface ReadStarted {
   incarnation: string;
   endId: string;
   confirmed: boolean;
+  firstCounter: number;
 }
 
 export interface CaughtUp {
@@ -1492,7 +1493,7 @@ export const ReadResponse: MessageFns<ReadResponse> = {
 };
 
 function createBaseReadStarted(): ReadStarted {
-  return { incarnation: "", endId: "", confirmed: false };
+  return { incarnation: "", endId: "", confirmed: false, firstCounter: 0 };
 }
 
 export const ReadStarted: MessageFns<ReadStarted> = {
@@ -1505,6 +1506,9 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.confirmed !== false) {
       writer.uint32(24).bool(message.confirmed);
+    }
+    if (message.firstCounter !== 0) {
+      writer.uint32(32).int64(message.firstCounter);
     }
     return writer;
   },
@@ -1544,6 +1548,14 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.confirmed = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.firstCounter = longToNumber(reader.int64());
             continue;
           }
         }

@@ -1,6 +1,6 @@
-import { FlotillaError } from '../base/index.js';
-import type { ClientContext } from './connection/attempts.js';
-import { pause, unlessStopped } from './connection/signals.js';
+import { FlotillaError } from '../../base/index.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { pause, unlessStopped } from '../connection/signals.js';
 
 /** The random delay before a retry is at most this at first, and doubles with each conflict up to the maximum. */
 const BACKOFF_MIN_MS = 2;

@@ -1,22 +1,42 @@
-import { type ErrorCode, FlotillaError } from '../base/index.js';
-import { literalGlob } from '../event/index.js';
-import { checkOptions, checkTexts } from './arguments.js';
-import type { ClientContext } from './connection/attempts.js';
-import { readInTurn } from './connection/read-in-turn.js';
-import { type CallOptions, signalOf } from './connection/signals.js';
+import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
+import { wordOf } from '../arguments.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { readInTurn } from '../connection/read-in-turn.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
+import type { AppendOptions } from '../produce/append-options.js';
+import type { EventInput } from '../produce/event-input.js';
+import type { Receipt } from '../produce/receipt.js';
+import { EventIterator } from '../read/event.js';
+import { EventRead } from '../read/event-read.js';
+import type { ReadOptions, ReadStarted } from '../read/read-options.js';
+import type { EventForm } from '../typed/event-form.js';
+import { warnOnce } from '../warnings.js';
 import { Contender } from './contention.js';
-import type { AppendOptions } from './produce/append-options.js';
-import type { EventInput } from './produce/event-input.js';
-import type { Receipt } from './produce/receipt.js';
-import { EventIterator } from './read/event.js';
-import { EventRead } from './read/event-read.js';
-import type { ReadOptions, ReadStarted } from './read/read-options.js';
-import type { EventForm } from './typed/event-form.js';
+import { checkHistory } from './history.js';
+import { type AggregateScope, Scope } from './scope.js';
+import { isObject, StateCopy } from './state-copy.js';
 
-/** An aggregate's events: a namespace and its descendants, or the matches of globs. */
-export type AggregateScope = string | { readonly glob: string | readonly string[] };
+export interface AggregateOptions<State = unknown> {
+  /**
+   * What to do if retention has removed events from the stream. `complete` rejects with POSITION_REMOVED, and `partial`
+   * uses the retained events. By default, the retained events are used and the process emits one warning.
+   */
+  readonly history?: 'complete' | 'partial' | undefined;
+  /** Copies the initial state for each load. The default copies plain data deeply, but shares class instances. */
+  readonly clone?: ((initial: State) => State) | undefined;
+}
 
-/** Returns the state after an event. It must not mutate the previous state. */
+const checkAggregateOptions = optionsCheck<AggregateOptions>({ history: 'any', clone: 'function' });
+
+interface Definition<State, Out> {
+  readonly of: AggregateScope;
+  readonly initial: State;
+  readonly evolve: Evolve<State, Out>;
+  readonly options?: AggregateOptions<State> | undefined;
+}
+
+/** Returns the state after an event. It may modify plain data in the previous state and return that. */
 export type Evolve<State, Out> = (state: State, event: Out) => State;
 
 interface Source {
@@ -31,6 +51,10 @@ interface Loaded<State> {
   readonly endId: string;
   /** The node did not check with a majority, so it may have been behind. */
   readonly isLocal: boolean;
+  /** The globs that were read. */
+  readonly globs: readonly string[];
+  /** The state before `decide`, which might modify it. */
+  undecided: StateCopy<State> | undefined;
 }
 
 /** Errors of an append that mean that the stream has moved on since the load. */
@@ -44,7 +68,9 @@ export class Aggregate<State, Out, In> {
   private readonly source: Source;
   private readonly context: ClientContext;
   private readonly form: EventForm<Out, In>;
-  private readonly globs: readonly string[];
+  private readonly scope: Scope;
+  private readonly history: AggregateOptions['history'];
+  private readonly clone: AggregateOptions<State>['clone'];
   private readonly initial: State;
   private readonly evolve: Evolve<State, Out>;
 
@@ -53,14 +79,16 @@ export class Aggregate<State, Out, In> {
     source: Source,
     context: ClientContext,
     form: EventForm<Out, In>,
-    options: { readonly of: AggregateScope; readonly initial: State; readonly evolve: Evolve<State, Out> },
+    { of, initial, evolve, options }: Definition<State, Out>,
   ) {
-    checkOptions(options, { evolve: 'function' });
-    const { of, initial, evolve } = options;
+    if (typeof evolve !== 'function') throw invalidArgument('evolve: must be a value of type function');
+    if (options !== undefined) checkAggregateOptions(options, 'options', context.stream);
+    this.history = wordOf(options?.history, ['complete', 'partial'], 'history');
+    this.clone = options?.clone;
     this.source = source;
     this.context = context;
     this.form = form;
-    this.globs = globsOf(of);
+    this.scope = new Scope(of);
     this.initial = initial;
     this.evolve = evolve;
   }
@@ -90,7 +118,7 @@ export class Aggregate<State, Out, In> {
     options: CallOptions = {},
   ): Promise<Receipt | undefined> {
     const signal = signalOf(options);
-    const contender = new Contender(this.context, this.globs, signal);
+    const contender = new Contender(this.context, this.scope.conditionGlobs, signal);
     try {
       if (contender.isContended) await contender.takeTurn();
       let loaded = await this.loadOptimistically(signal);
@@ -98,9 +126,15 @@ export class Aggregate<State, Out, In> {
         let rejection: { readonly error: unknown } | undefined;
         let events: readonly EventInput[] | undefined;
         try {
-          events = this.form.encode(await decide(loaded.state));
+          if (isObject(loaded.state)) loaded.undecided = new StateCopy(loaded.state);
+          events = this.encoded(await decide(loaded.state));
+          const { conditionGlobs: expectNone } = this.scope;
+          if (expectNone.length > loaded.globs.length) {
+            loaded = await this.load(undefined, signal);
+            continue;
+          }
           if (events.length > 0)
-            return await this.source.append(events, { expectNone: this.globs, after: positionOf(loaded), signal });
+            return await this.source.append(events, { expectNone, after: positionOf(loaded), signal });
         } catch (error) {
           if (events !== undefined && error instanceof FlotillaError && !REJECTIONS.has(error.code)) {
             loaded = await this.afterConflict(error, loaded, contender, signal);
@@ -118,6 +152,13 @@ export class Aggregate<State, Out, In> {
     } finally {
       contender.leave();
     }
+  }
+
+  private encoded(decided: readonly In[]): readonly EventInput[] {
+    if (!Array.isArray(decided)) throw invalidArgument('decide: must return an array of events, which may be empty');
+    const events = this.form.encode(decided);
+    for (const event of events) this.scope.include(event?.namespace);
+    return events;
   }
 
   /** Skips the quorum round, unless the node lacks a write that was acknowledged to this client. */
@@ -150,6 +191,8 @@ export class Aggregate<State, Out, In> {
     consistency: ReadOptions['consistency'],
     signal: AbortSignal | undefined,
   ): Promise<Loaded<State>> {
+    const isReusable = earlier.globs === this.scope.readGlobs && earlier.undecided?.equals(earlier.state) !== false;
+    if (!isReusable) return await this.load(consistency, signal);
     try {
       return await this.load(consistency, signal, earlier);
     } catch (error) {
@@ -163,18 +206,39 @@ export class Aggregate<State, Out, In> {
     signal: AbortSignal | undefined,
     earlier?: Loaded<State>,
   ): Promise<Loaded<State>> {
-    let { state, version, endId } = earlier ?? { state: this.initial, version: 0, endId: '' };
+    const { context, scope, initial, clone, history } = this;
+    const globs = scope.readGlobs;
+    const copy = earlier === undefined && clone === undefined && isObject(initial) ? new StateCopy(initial) : undefined;
+    let { state, version, endId } = earlier ?? {
+      state: copy?.state ?? clone?.(initial) ?? initial,
+      version: 0,
+      endId: '',
+    };
     const onStarted = (started: ReadStarted): void => {
       if (started.endId !== undefined && started.endId > endId) endId = started.endId;
+      if (!started.confirmed && consistency !== 'local') warnOnce(UNCONFIRMED);
     };
-    const options = { glob: this.globs, startAfter: earlier && positionOf(earlier), consistency, onStarted, signal };
-    for await (const event of new EventIterator(readInTurn(this.context, () => new EventRead(this.context, options)))) {
+    const startAfter = earlier && positionOf(earlier);
+    const read = new EventRead(context, { glob: globs, startAfter, consistency, onStarted, signal });
+    for await (const event of new EventIterator(readInTurn(context, () => read))) {
+      scope.include(event.namespace);
       state = this.evolve(state, this.form.decode(event));
       version = event.counter;
     }
-    return { state, version, endId, isLocal: consistency === 'local' };
+    if (scope.readGlobs !== globs) return await this.load(consistency, signal);
+    if (copy?.mutatedInstance !== undefined) warnOnce(MUTATED);
+    if (state instanceof Promise || (state === undefined && initial !== undefined)) warnOnce(NO_STATE);
+    if (read.firstCounter !== 1 && startAfter === undefined && history !== 'partial')
+      await checkHistory(context, read.firstCounter, history === 'complete', signal);
+    return { state, version, endId, isLocal: consistency === 'local', globs, undecided: undefined };
   }
 }
+
+const UNCONFIRMED = 'an aggregate was read without a majority, so its newest events may be missing';
+const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must return the next state synchronously";
+const MUTATED =
+  "evolve modified a class instance in an aggregate's initial state, so later loads start from the wrong state; " +
+  'return a new instance, or pass the clone option';
 
 /**
  * The id after which an event would be new to the state. The end of the read is better than the aggregate's last event:
@@ -182,12 +246,4 @@ export class Aggregate<State, Out, In> {
  */
 function positionOf({ version, endId }: Loaded<unknown>): string | undefined {
   return version === 0 ? undefined : endId;
-}
-
-function globsOf(of: AggregateScope): readonly string[] {
-  if (typeof of === 'string') return [literalGlob(of), `${literalGlob(of)}/**`];
-  checkOptions(of, {}, 'of');
-  const globs = typeof of.glob === 'string' ? [of.glob] : of.glob;
-  checkTexts(globs, 'glob');
-  return globs;
 }

@@ -1,0 +1,96 @@
+import { isUtf8 } from 'node:buffer';
+import { existsSync } from 'node:fs';
+import type { Command } from 'commander';
+import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import type { EventInput } from '../../src/client/index.js';
+import { decodeText, hasByteOrderMark, isJsonType } from '../../src/wire/index.js';
+import { collect } from '../command-word.js';
+import type { Settings } from '../io/options.js';
+import { warn } from '../io/output.js';
+import { pipedInput } from '../io/piped-input.js';
+import { openInput } from './lines.js';
+
+/** The fields that flags set on every event. */
+export interface EventFields extends Pick<EventInput, 'type' | 'contentType'> {
+  readonly metadata: ReadonlyMap<string, string> | undefined;
+}
+
+export function addEventOptions(command: Command): Command {
+  return command
+    .option('-n, --namespace <namespace>', 'namespace of the events')
+    .option('-d, --data <text>', 'event data; repeat for more events (default: one empty event)', collect)
+    .option('-f, --file <file>', 'append a whole file as one event, or - for stdin; repeatable', collect)
+    .option('--type <type>', 'event type')
+    .option('--content-type <type>', 'MIME type of the data')
+    .option('--metadata <key=value>', 'metadata entry; repeatable', collect);
+}
+
+export function fieldsOf(settings: Settings): EventFields {
+  const metadata = new Map<string, string>();
+  for (const entry of settings.list('metadata') ?? []) {
+    const [, key, value = ''] = /^([^={][^=]*)=(.*)$/s.exec(entry) ?? [];
+    if (key === undefined) settings.refuse('metadata', `${JSON.stringify(entry)} is not KEY=VALUE`);
+    if (metadata.has(key)) settings.refuse('metadata', `the key ${JSON.stringify(key)} appears twice`);
+    if (/,\s*[\w.-]+=/.test(value)) warn(`--metadata ${entry} is one entry; repeat the flag for several`);
+    metadata.set(key, value);
+  }
+  const contentType = settings.text('content-type');
+  if (contentType?.includes('/') === false)
+    settings.refuse('content-type', `${JSON.stringify(contentType)} is not a MIME type, such as application/json`);
+  return { type: settings.text('type'), contentType, metadata: metadata.size === 0 ? undefined : metadata };
+}
+
+/** The data of the events given with -d or --file. */
+export async function dataOf(settings: Settings): Promise<readonly EventInput['data'][]> {
+  if (settings.isFlagGiven('file') && settings.isFlagGiven('data'))
+    settings.refuse('file', 'cannot be combined with -d');
+  const files = settings.isFlagGiven('data') ? undefined : settings.list('file');
+  if (files !== undefined) {
+    if (files.indexOf('-') !== files.lastIndexOf('-')) settings.refuse('file', 'stdin can be read only once');
+    const contents: EventInput['data'][] = [];
+    for (const file of files) contents.push(await contentOf(file, settings.text('content-type')));
+    return contents;
+  }
+  const data = settings.list('data');
+  if (!settings.isFlagGiven('data') && data !== undefined && data.length > 1)
+    warn(`FLOTILLA_CLIENT_DATA was split at commas into ${data.length} events; use -d to keep them together`);
+  for (const text of data ?? [])
+    if (text.startsWith('@') && existsSync(text.slice(1))) warn(`-d ${text} is stored as text; use --file to read it`);
+  const expectsInput = data === undefined || data.includes('-') || data.includes('@-');
+  const piped = await pipedInput(expectsInput);
+  if (piped) warn('piped input is not read; add --stdin for one event per line, or --file - for one event');
+  return data ?? [undefined];
+}
+
+const TEXT_FILE = /\.(?:txt|json|jsonl|ndjson|csv|tsv|md|ya?ml|log)$/i;
+
+async function contentOf(file: string, contentType: string | undefined): Promise<string | Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of await openInput(file === '-' ? undefined : file)) {
+    chunks.push(chunk);
+    size += chunk.length;
+    if (size > LIMITS.eventDataBytesMax)
+      throw new FlotillaError('MESSAGE_TOO_LARGE', `${file} exceeds the limit of ${LIMITS.eventDataBytesMax} bytes`);
+  }
+  const bytes = Buffer.concat(chunks);
+  if (contentType !== undefined) {
+    const isText = isJsonType(contentType) || /^text\//i.test(contentType);
+    return isText && !/charset=(?!"?utf-?8)/i.test(contentType) ? decodeText(bytes, file) : bytes;
+  }
+  if (!hasByteOrderMark(bytes)) return bytes;
+  if (TEXT_FILE.test(file) || isUtf8(bytes)) return decodeText(bytes, file);
+  warn(`${file} may be UTF-16 but is stored unchanged; to convert it to UTF-8, add --content-type text/plain`);
+  return bytes;
+}
+
+/** Returns a check for the lines of --stdin, which warns once if their bytes are probably not what was meant. */
+export function lineCheck(contentType: string | undefined): (line: Uint8Array, field: string) => void {
+  let isDone = contentType !== undefined && !isJsonType(contentType) && !/^text\//i.test(contentType);
+  return (line, field) => {
+    if (isDone || (isUtf8(line) && !line.includes(0x0d))) return;
+    isDone = true;
+    const problem = isUtf8(line) ? 'contains a carriage return, which does not end a line' : 'is not UTF-8';
+    warn(`${field} ${problem}; its bytes are stored unchanged`);
+  };
+}

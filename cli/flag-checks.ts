@@ -1,0 +1,99 @@
+import type { Command, Option } from 'commander';
+import { DEFAULT_STREAM } from '../src/event/index.js';
+import { similarName } from './command-word.js';
+import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
+import { EXIT, warn } from './io/output.js';
+import { isAlias } from './vocabulary.js';
+
+/** Scripts override these by repeating them, which drops no data, filter, limit, condition or permission. */
+const OVERRIDABLE = /^(?:host|port|context|ca|api-key|token|cluster-key|format|backoff.*|.*timeout|steps|seeds?)$/;
+/** All other server options can be overridden. */
+const FINAL_ON_SERVER = /^(?:config|max-events|max-bytes|max-age|max-token-age)$/;
+
+/** Commands that --stream does not narrow, and those among them for which assuming so does harm. */
+const CLUSTER_WIDE = /^(?:cluster |(?:key|user) (?!create)|stream list|restore)/;
+const FAR_REACHING = /^(?:cluster (?:transfer|balance|drain|remove)|key revoke|user delete|restore)/;
+
+/** A variable that was set for `consume` would silently leave events out of a copy, or label new ones. */
+const SHARED_WITH_CONSUME: Readonly<Record<string, readonly string[]>> = {
+  export: ['channel', 'start-at', 'end-before', 'end-at', 'since', 'until', 'backwards', 'last', 'latest', 'limit'],
+  import: ['exclude', 'type', 'where'],
+  produce: ['type'],
+};
+
+/** Makes a command report the flags that would have no effect. `name` is the command as typed, without `flotilla`. */
+export function addFlagChecks(command: Command, name: string, allCommands: () => Promise<Command[]>): void {
+  for (const option of command.options) if (option.required && !isAlias(option)) watchValues(command, option, name);
+  if (name === 'serve' || command.commands.length > 0) return;
+  command.hook('preAction', async () => {
+    if (CLUSTER_WIDE.test(name)) checkStream(command, name);
+    for (const option of SHARED_WITH_CONSUME[name] ?? []) warnIfInherited(command, option, name);
+    await checkVariables(command, allCommands);
+  });
+  command.hook('postAction', () => {
+    for (const option of unreadFlags(command))
+      if (!isAlias(option) && option.name() !== 'verbose') warn(`${option.long} has no effect here`);
+  });
+}
+
+function watchValues(command: Command, option: Option, name: string): void {
+  const isOverridable = name === 'serve' ? !FINAL_ON_SERVER.test(option.name()) : OVERRIDABLE.test(option.name());
+  const values = new Set<string>();
+  // Values can be secrets, so the messages do not quote them.
+  command.on(`option:${option.name()}`, (value: string) => {
+    if (command.options.some(({ long, short }) => value === long || value === short))
+      warn(`${value} was taken as the value of ${option.long}; is that value missing?`);
+    if (value.startsWith('=') && process.argv.includes(`${option.short}${value}`))
+      warn(`the "=" after ${option.short} is part of the value; use a space instead`);
+    if (
+      values.has(value) ||
+      values.add(value).size === 1 ||
+      Array.isArray(command.getOptionValue(option.attributeName()))
+    )
+      return;
+    const problem = `option '${option.flags}' was given more than once`;
+    if (!isOverridable) command.error(`error: ${problem}, but takes a single value`, { exitCode: EXIT.usage });
+    warn(`${problem}; using the last value${option.short === '-H' ? '. Separate several hosts with commas' : ''}`);
+  });
+}
+
+function checkStream(command: Command, name: string): void {
+  if (command.getOptionValueSource('stream') !== 'cli') return;
+  const settings = new Settings(command);
+  const stream = settings.text('stream');
+  const isDefault = stream?.toLowerCase() === DEFAULT_STREAM;
+  if (stream === command.getOptionValue('into') || (isDefault && name === 'cluster transfer')) return;
+  const advice = name === 'restore' ? "; pass one stream's backup directory, and name the target with --into" : '';
+  const why = `does not apply to "flotilla ${name}"${advice}`;
+  if (FAR_REACHING.test(name) && !isDefault) settings.refuse('stream', why);
+  warn(`--stream ${why}`);
+}
+
+function warnIfInherited(command: Command, option: string, name: string): void {
+  const variable = variableName(option);
+  if (process.env[variable] && !new Settings(command).isFlagGiven(option)) warn(`${variable} also applies to ${name}`);
+}
+
+const variablesOf = (command: Command): string[] => [
+  ...command.options.map((option) => variableName(option.name())),
+  ...command.commands.flatMap(variablesOf),
+];
+
+/** Warns of variables that resemble one of the command's and belong to no other command. */
+async function checkVariables(command: Command, allCommands: () => Promise<Command[]>): Promise<void> {
+  const suffixOf = (variable: string): string => variable.replace(/^FLOTILLA_(?:CLIENT_)?/, '').toLowerCase();
+  const own = variablesOf(command);
+  for (const [variable, value] of Object.entries(process.env)) {
+    // Kubernetes sets FLOTILLA_PORT to a tcp:// URL for a service named flotilla.
+    if (!variable.startsWith('FLOTILLA_') || own.includes(variable) || !value || value.startsWith('tcp://')) continue;
+    const similar = similarName(suffixOf(variable), own.map(suffixOf))?.replaceAll('_', '-');
+    const option = command.options.find((each) => each.name() === similar);
+    if (option === undefined || command.getOptionValue(option.attributeName()) !== undefined) continue;
+    const intended = variableName(option.name());
+    if (process.env[intended]) continue;
+    const isStray = variable.startsWith(ENVIRONMENT_PREFIX)
+      ? !(await allCommands()).flatMap(variablesOf).includes(variable)
+      : suffixOf(variable) === suffixOf(intended);
+    if (isStray) warn(`${variable} has no effect; did you mean ${intended}?`);
+  }
+}

@@ -1,0 +1,34 @@
+import { fstatSync, type Stats, statSync } from 'node:fs';
+import { setImmediate as turn } from 'node:timers/promises';
+
+/**
+ * Whether stdin holds data that the command is about to ignore. It never waits, and never reads a stream that the
+ * parent process shares, such as the input of a `while read` loop. If it cannot tell, it returns `isExpected`.
+ */
+export async function pipedInput(isExpected: boolean): Promise<boolean> {
+  const input = fstatSync(0);
+  if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return false;
+  if (mayBeShared(input)) return isExpected;
+  if (input.isFile()) return true;
+  // A shell pipe has a writer, which may be slow. Programs give their children idle sockets by default.
+  let found = isExpected && input.isFIFO();
+  process.stdin.on('error', () => undefined);
+  process.stdin.once('readable', () => {
+    found = process.stdin.readableLength > 0;
+  });
+  // The event loop polls for input at least once between two turns.
+  await turn();
+  await turn();
+  process.stdin.unref();
+  return found;
+}
+
+function mayBeShared({ dev, ino }: Stats): boolean {
+  try {
+    const parent = statSync(`/proc/${process.ppid}/fd/0`);
+    return parent.dev === dev && parent.ino === ino;
+  } catch {
+    // Only Linux has this file.
+    return true;
+  }
+}

@@ -1,0 +1,49 @@
+import { FlotillaError } from '../../base/index.js';
+import { proto } from '../../wire/index.js';
+import { streamInfoFrom } from '../admin.js';
+import { askInTurn } from '../connection/ask-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { warnOnce } from '../warnings.js';
+
+/** Nodes older than 0.2.0 must be asked about retention. For a mere warning, a client asks this often. */
+const ASK_INTERVAL_MS = 1000;
+
+const askedMs = new WeakMap<ClientContext, number>();
+
+/** Reports that retention may have removed some of an aggregate's events. `reported` is 0 if the node did not say. */
+export async function checkHistory(
+  context: ClientContext,
+  reported: number,
+  isRequired: boolean,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const firstCounter = reported || (await (isRequired ? askFirstCounter : sampleFirstCounter)(context, signal));
+  if (firstCounter <= 1) return;
+  const problem = `retention has removed events from stream "${context.stream}", so an aggregate may be incomplete`;
+  if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
+  const advice = "pass { history: 'complete' } to fail instead, or { history: 'partial' } to accept this";
+  warnOnce(`${problem}; ${advice}`, `retention ${context.incarnation.first}`);
+}
+
+async function askFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+  const request = { stream: context.stream };
+  const response = await askInTurn(context, proto.StreamServiceDefinition, 'getStream', request, {
+    isRead: true,
+    signal,
+  });
+  const { nextCounter, events } = streamInfoFrom(response);
+  return nextCounter - events;
+}
+
+async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+  const nowMs = performance.now();
+  if (nowMs - (askedMs.get(context) ?? Number.NEGATIVE_INFINITY) < ASK_INTERVAL_MS) return 0;
+  askedMs.set(context, nowMs);
+  try {
+    return await askFirstCounter(context, signal);
+  } catch (error) {
+    // A missing warning must not fail a load that succeeded.
+    if (error instanceof FlotillaError && !error.retryable) askedMs.set(context, Number.POSITIVE_INFINITY);
+    return 0;
+  }
+}

@@ -1,0 +1,71 @@
+import { invalidArgument } from '../base/index.js';
+import { checkOptions, type Kind } from './arguments.js';
+import { intendedOption, isRestriction, stemOf } from './option-names.js';
+import { warnOnce } from './warnings.js';
+
+/** Checks an object that a caller passed as `field`. A `stream` key that names the client's own stream is harmless. */
+export type OptionsCheck = (options: unknown, field?: string, stream?: string) => void;
+
+/** The type of every key of an interface. `any` leaves the value to a more specific check. */
+export type KindsOf<Options> = { readonly [Key in keyof Options]-?: Kind | 'any' };
+
+interface ExtraKeys {
+  /** Keys of a result that programs pass back in. They are accepted without a warning. */
+  readonly echoed?: readonly string[];
+  /** Further keys that this call must not ignore. */
+  readonly refused?: RegExp;
+  /** The object is often a program's whole configuration, so keys such as `limit` are not meant for this call. */
+  readonly isConfiguration?: boolean;
+}
+
+interface UnknownKey {
+  readonly intended: string | undefined;
+  readonly isRestricting: boolean;
+  isReported: boolean;
+}
+
+const CACHED_KEYS = 256;
+
+/**
+ * Creates the check for one kind of object. Throws INVALID_ARGUMENT for a value of the wrong type, for an unknown key
+ * that stands for an option that was not given, and for a restriction that the call does not support. Other unknown
+ * keys cause one warning.
+ */
+export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys = {}): OptionsCheck {
+  const names = Object.keys(kinds);
+  const accepted = new Set([...names, ...(extra.echoed ?? [])]);
+  const typed = Object.fromEntries(
+    Object.entries<Kind | 'any'>(kinds).filter((entry): entry is [string, Kind] => entry[1] !== 'any'),
+  );
+  const cache = new Map<string, UnknownKey>();
+
+  function lookUp(key: string): UnknownKey {
+    if (cache.size === CACHED_KEYS) cache.clear();
+    const isRestricting = extra.isConfiguration !== true && (isRestriction(key) || extra.refused?.test(key) === true);
+    const unknown = { intended: intendedOption(key, names), isRestricting, isReported: false };
+    cache.set(key, unknown);
+    return unknown;
+  }
+
+  function report(options: Readonly<Record<string, unknown>>, key: string, field: string): void {
+    const unknown = cache.get(key) ?? lookUp(key);
+    const { intended, isRestricting } = unknown;
+    const meant = intended === undefined ? undefined : options[intended];
+    const isRedundant = (): boolean => meant === options[key] || stemOf(key) === stemOf(intended ?? '');
+    const isRefused = meant === undefined ? isRestricting || intended !== undefined : isRestricting && !isRedundant();
+    if (!isRefused && unknown.isReported) return;
+    const advice = intended === undefined ? `valid keys: ${names.join(', ')}` : `did you mean "${intended}"?`;
+    if (isRefused) throw invalidArgument(`${field}: the key ${JSON.stringify(key)} is not supported here; ${advice}`);
+    unknown.isReported = true;
+    warnOnce(`${field}: the key ${JSON.stringify(key)} is ignored; ${advice}`);
+  }
+
+  return (options, field = 'options', stream?: string) => {
+    checkOptions(options, typed, field);
+    const given = options as Readonly<Record<string, unknown>>;
+    for (const key in given) {
+      if (accepted.has(key) || given[key] === undefined || (key === 'stream' && given[key] === stream)) continue;
+      if (Object.hasOwn(given, key)) report(given, key, field);
+    }
+  };
+}

@@ -1,0 +1,99 @@
+import { distance } from 'fastest-levenshtein';
+
+/** What the CLI, the HTTP API and other systems call each option. */
+const SYNONYMS: Readonly<Record<string, string>> = {
+  ackTimeoutMs: 'timeout ackWait ackDeadline visibilityTimeout lease',
+  actions: 'allow role',
+  after: 'afterId startAfter since from cursor position offset',
+  afterMs: 'delay backoff wait retryAfter timeout',
+  apiKey: 'key secret auth credential',
+  backoffMaxMs: 'maxBackoff maxDelay',
+  backoffMs: 'retryDelay delay',
+  backwards: 'reverse reversed desc descending direction order sort',
+  ca: 'caCert caFile rootCert tls ssl',
+  concurrency: 'parallel parallelism worker maxConcurrency maxInFlight',
+  consistency: 'consistent confirmed linearizable',
+  contentType: 'mimeType mediaType dataContentType',
+  data: 'payload body value message content json text dataBase64',
+  deadLetters: 'dlq violationPolicy',
+  deliverAt: 'runAt scheduledAt notBefore dueAt',
+  depth: 'maxDepth level',
+  dryRun: 'dry preview simulate',
+  endAt: 'end to toId through',
+  endBefore: 'before beforeId',
+  exclude: 'except ignore not excludeGlob',
+  expectLast: 'expectedLast expectedVersion expectVersion expectedRevision expectedId ifMatch ifLast lastId',
+  expectNone: 'ifNone ifNoneMatch ifNotExists expect expectEmpty condition appendCondition unique',
+  glob: 'namespace ns pattern prefix topic subject path match include filter',
+  hosts: 'hostname port url uri address endpoint server node broker',
+  ignoreCase: 'caseInsensitive caseSensitive',
+  lifetimeMs: 'ttl expires expiresIn expiresAt expiry expiration maxAge duration',
+  limit: 'max count maxCount maxEvents maxResults take first top size pageSize',
+  maxAgeMs: 'retention ttl age',
+  maxBytes: 'maxSize retentionBytes size',
+  maxDeliveries: 'maxDeliver maxAttempts maxRetries attempts retries',
+  maxEvents: 'maxCount maxMessages maxMsgs maxLen maxLength limit',
+  maxInFlight: 'maxAckPending prefetch concurrency',
+  maxPerMinute: 'rate rateLimit',
+  metadata: 'meta header attribute properties',
+  namespace: 'ns topic subject path',
+  namespaces: 'glob pattern prefix path topic',
+  onFailure: 'onError',
+  order: 'ordered ordering',
+  overlapMs: 'grace gracePeriod',
+  parentId: 'parent causationId causedBy',
+  permissions: 'allow scope grant role action stream namespace',
+  rateLimits: 'rate limit',
+  replicas: 'replication replicationFactor',
+  signal: 'abort abortSignal',
+  since: 'startTime fromTime',
+  start: 'from fromNow fromBeginning startAfter startAt startFrom since after position offset',
+  startAfter: 'after afterId from fromId start startFrom cursor offset position lastEventId',
+  stream: 'streamName',
+  streams: 'on',
+  tail: 'follow live watch',
+  token: 'accessToken bearer jwt',
+  type: 'eventType kind',
+  until: 'endTime toTime',
+  up: 'ancestor parent',
+  user: 'username name login',
+  where: 'condition query predicate metadata',
+};
+
+/** Ignores case, separators, plurals and time units. */
+export function stemOf(name: string): string {
+  return name
+    .replace(/(?:Ms|Millis|Secs?|Seconds|Minutes|Hours|Days|_ms)$/, '')
+    .toLowerCase()
+    .replace(/[-_]|s$/g, '');
+}
+
+function isTypo(typed: string, name: string): boolean {
+  const edits = distance(typed, name);
+  if (edits <= (name.length < 4 ? 0 : name.length < 8 ? 1 : 2)) return true;
+  return edits === 2 && [...typed].sort().join() === [...name].sort().join();
+}
+
+/** Returns the option among `names` that an unknown key probably stands for. */
+export function intendedOption(key: string, names: readonly string[]): string | undefined {
+  const stem = stemOf(key);
+  return (
+    names.find((name) => stemOf(name) === stem) ??
+    names.find((name) => SYNONYMS[name]?.split(' ').some((synonym) => stemOf(synonym) === stem)) ??
+    names.find((name) => isTypo(stem, stemOf(name)) || isTypo(key.toLowerCase(), name.toLowerCase()))
+  );
+}
+
+const RESTRICTIONS = new Set(
+  `glob namespace exclude type where filter channel stream group limit last since until start startAfter startAt
+  after endBefore endAt expectNone expectLast ifNone condition expectedVersion idempotencyKey dryRun permissions deny
+  readOnly rateLimits lifetime expiresIn expiresAt ttl maxEvents maxBytes maxAge replicas settings secret metadata
+  parentId contentType durable nonDurable deliverAt delay`
+    .split(/\s+/)
+    .map(stemOf),
+);
+
+/** Whether a key names data, a filter, a limit, a condition or a permission, so that no call may ignore it. */
+export function isRestriction(key: string): boolean {
+  return RESTRICTIONS.has(stemOf(key));
+}

@@ -1,0 +1,56 @@
+import { isDeepStrictEqual } from 'node:util';
+import { decodePayload, encodePayload } from '../../wire/index.js';
+import { type StandardSchema, validate } from './standard-schema.js';
+
+export interface StoredData {
+  readonly data: Uint8Array | undefined;
+  /** False if the schema gives a different value on each read. */
+  readonly isStable: boolean;
+}
+
+/**
+ * Validates a value and chooses the bytes to store. Readers run the schema again, so its output is stored only if that
+ * leaves it unchanged. If not, the input is stored, with the schema's added and removed keys if possible.
+ */
+export function storedData(schema: StandardSchema, value: unknown, contentType: string): StoredData {
+  const encode = (each: unknown) => (each === undefined ? undefined : encodePayload(each, contentType));
+  const decode = (data: Uint8Array | undefined): unknown => data && decodePayload(data, contentType);
+  const input = encode(value);
+  const output = validate(schema, decode(input));
+  const unchanged = { data: input, isStable: true };
+
+  const attempt = (candidate: () => unknown): StoredData | undefined => {
+    try {
+      const data = encode(candidate());
+      if (data !== undefined && input !== undefined && Buffer.compare(data, input) === 0) return unchanged;
+      return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, isStable: true } : undefined;
+    } catch {
+      // The candidate has no encoding, or is not valid input for the schema.
+      return undefined;
+    }
+  };
+
+  // Class instances can differ in private fields that no comparison sees, so an output with any is not stored.
+  const stored =
+    attempt(() => (hasInstance(output) ? value : output)) ?? attempt(() => withKeysOf(output, decode(input)));
+  return stored ?? { data: input, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };
+}
+
+function isPlain(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+}
+
+function hasInstance(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (Array.isArray(value) || isPlain(value)) return Object.values(value).some(hasInstance);
+  if (value instanceof Map || value instanceof Set) return hasInstance([...value]);
+  return !(value instanceof Date || value instanceof Uint8Array || value instanceof URL);
+}
+
+/** The input's values under the output's keys. */
+function withKeysOf(output: unknown, input: unknown): unknown {
+  if (input === undefined) return output;
+  if (Array.isArray(output) && Array.isArray(input)) return input.map((each, at) => withKeysOf(output[at], each));
+  if (!isPlain(output) || !isPlain(input)) return input;
+  return Object.fromEntries(Object.entries(output).map(([key, each]) => [key, withKeysOf(each, input[key])]));
+}

@@ -1,0 +1,11 @@
+/** Warnings can contain caller-chosen names, so their number is limited. */
+const WARNINGS_MAX = 256;
+
+const emitted = new Set<string>();
+
+/** Emits a process warning, unless one with this key has been emitted before. */
+export function warnOnce(message: string, key = message): void {
+  if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
+  emitted.add(key);
+  process.emitWarning(message, { type: 'FlotillaWarning' });
+}

@@ -1,0 +1,2 @@
+// A separate entry point, so that the CLI can read files without loading the protocol.
+export * from './text-encoding.js';

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Command } from 'commander';
+import { COMMANDS } from '../../cli/command-line.js';
+import { candidatesFor } from '../../cli/completion.js';
+import { findSubcommand } from '../../cli/vocabulary.js';
+import { runCli } from '../support/processes/cli.js';
+
+async function program(): Promise<Command> {
+  const root = new Command('flotilla');
+  for (const make of Object.values(COMMANDS)) root.addCommand(await make());
+  return root;
+}
+
+const familiesIn = ({ commands }: Command): Command[] =>
+  commands.filter((each) => each.commands.length > 0).flatMap((each) => [each, ...familiesIn(each)]);
+
+test('every command family has the common verbs and flags', async () => {
+  for (const family of familiesIn(await program())) {
+    if (findSubcommand(family, 'list')) assert.ok(findSubcommand(family, 'delete'), `${family.name()} delete`);
+    for (const command of family.commands.filter((each) => each.commands.length === 0 && each.name() !== 'ca')) {
+      const flags = command.options.flatMap(({ short, long }) => [short, long]);
+      const expected = ['--json'];
+      if (command.name() === 'list') expected.push('-l', '--limit');
+      if (command === findSubcommand(family, 'delete')) expected.push('-y', '--yes');
+      if (flags.includes('--glob')) expected.push('-n');
+      for (const flag of expected) assert.ok(flags.includes(flag), `${family.name()} ${command.name()} ${flag}`);
+    }
+  }
+});
+
+test('completion offers commands, aliases, flags, fixed words and files', async () => {
+  const root = await program();
+  const expected = {
+    pro: ['produce'],
+    '-H a group parked re': ['replay', 'remove'],
+    'webhook deliv': ['deliveries'],
+    'webhook rotate shop --ov': ['--overlap'],
+    'key delete k --y': ['--yes'],
+    '--data-d': ['--data-dir'],
+    'group create g --order ': ['namespace', 'all', 'none'],
+    'import docs/refer': ['docs/reference/'],
+  };
+  for (const [line, words] of Object.entries(expected))
+    assert.deepEqual(
+      candidatesFor(root, line.split(' ')).map(([word]) => word),
+      words,
+      line,
+    );
+  assert.match((await runCli(['completion', 'bash'])).stdout, /flotilla complete --/);
+  assert.equal((await runCli(['complete', '--', 'pro'])).stdout, 'produce\tappend events\n:4\n');
+});

@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { test } from 'node:test';
+import * as v from 'valibot';
+import { defineEvents, FlotillaClient, type StandardSchema } from '../../src/client/index.js';
+import { toNewEvent } from '../../src/client/produce/event-input.js';
+import { captureWarnings } from '../support/warnings.js';
+
+const EVENT = { namespace: '/a' };
+
+test('a key that would drop data, a filter, a limit, a condition or a permission is refused', async () => {
+  const client = new FlotillaClient();
+  // Nothing is sent even if a check is missing.
+  await client.close();
+  const typed = client.typed(defineEvents({ '/a': v.any() }));
+  const cases: readonly (readonly [call: (given: never) => unknown, given: unknown, message: RegExp])[] = [
+    [(given) => client.read(given).next(), { globs: ['/b'] }, /"globs".*"glob"/],
+    [(given) => client.read(given).next(), { limti: 1 }, /"limit"/],
+    [(given) => client.read(given).next(), { stream: 'other' }, /"stream"/],
+    [(given) => client.read(given).next(), ['/b'], /plain object/],
+    [(given) => typed.read(given), { globs: ['/b'] }, /"glob"/],
+    [(given) => client.append([EVENT], given), { expectNon: '/a' }, /"expectNone"/],
+    [(given) => client.publish([EVENT], given), { expectNone: '/a' }, /"expectNone" is not supported/],
+    [(given) => client.produce(given), { ...EVENT, payload: 1 }, /"data"/],
+    [(given) => client.produce(given), { ...EVENT, dataBase64: 'AA==' }, /"data"/],
+    [(given) => client.produce(given), { ...EVENT, durable: false }, /publish/],
+    [(given) => typed.produce(given), { ...EVENT, body: 1 }, /"data"/],
+    [(given) => client.createStream('s', given), { maxAge: 1 }, /"maxAgeMs"/],
+    [(given) => client.setStream(given), { max_events: 1 }, /"maxEvents"/],
+    [(given) => client.group('g', given), { maxRetries: 1 }, /"maxDeliveries"/],
+    [(given) => client.group('g').set(given), { start: 'end' }, /"start"/],
+    [(given) => client.group('g').dropParked(given), { dryrun: true }, /"dryRun"/],
+    [(given) => client.group('g').dropParked(given), { type: 'a' }, /"type"/],
+    [(given) => client.deleteStream('s', given), { dryRun: true }, /"dryRun"/],
+    [(given) => client.channel('c').create(given), { types: ['a'] }, /"type"/],
+    [(given) => client.webhook('w').set(given), { filter: {} }, /"glob"/],
+    [(given) => client.access.createKey('k', [given]), { actions: ['read'], stream: 's' }, /"streams"/],
+    [(given) => client.access.createToken(given), { expiresIn: 1 }, /"lifetimeMs"/],
+    [(given) => client.aggregate(given, 0, () => 0), { glob: '/a', type: 'b' }, /"type"/],
+    [(given) => new FlotillaClient(given), { host: 'localhost' }, /"hosts"/],
+  ];
+  for (const [call, given, message] of cases)
+    await assert.rejects(
+      async () => call(given as never),
+      { code: 'INVALID_ARGUMENT', message },
+      JSON.stringify(given),
+    );
+});
+
+test('a harmless key causes one warning, and the keys of a read event none', (context) => {
+  const warnings = captureWarnings(context);
+  for (const extra of [{ id: '1.1', timestamp: new Date() }, { remark: 1 }, { remark: 2 }])
+    toNewEvent({ ...EVENT, ...extra }, 'event');
+  assert.equal(warnings.length, 1);
+  assert.match(String(warnings), /"remark" is ignored/);
+});
+
+test('a value that its encoding would lose is refused with its path', () => {
+  const values = [new Set([1]), new Map(), Number.NaN, 1n, undefined, new Date(''), new Error('a'), /a/, () => 1];
+  for (const value of [...values, new Uint8Array(1), { toJSON: () => new Set() }])
+    assert.throws(() => toNewEvent({ ...EVENT, data: { tags: [0, value] } }, 'event'), /event\.data\.tags\[1\]: /);
+  const packed = { ...EVENT, contentType: 'application/msgpack', data: { a: new Float32Array(1) } };
+  assert.throws(() => toNewEvent(packed, 'event'), /event\.data\.a: /);
+  const { data } = toNewEvent({ ...EVENT, data: { at: new Date(0), none: undefined } }, 'event');
+  assert.equal(String(data), '{"at":"1970-01-01T00:00:00.000Z"}');
+});
+
+test('typed events are stored without stripped keys and with defaults, but untransformed', () => {
+  const stored = (schema: StandardSchema, data: unknown): string =>
+    String(defineEvents({ '/a': schema }).encode([{ namespace: '/a', data }])[0]?.data);
+  const id = v.optional(v.string(), () => randomUUID());
+  const cents = v.pipe(
+    v.number(),
+    v.transform((n) => n * 100),
+  );
+  assert.equal(stored(v.object({ name: v.string() }), { name: 'ann', password: 'x' }), '{"name":"ann"}');
+  assert.match(stored(v.object({ id }), {}), /^\{"id":"[\w-]{36}"\}$/);
+  assert.equal(stored(cents, 2), '2');
+  assert.match(stored(v.object({ id, cents }), { cents: 2, password: 'x' }), /^\{"id":"[\w-]{36}","cents":2\}$/);
+  const renamed = v.pipe(
+    v.object({ a: v.optional(v.number()) }),
+    v.transform(({ a }) => ({ b: a })),
+  );
+  assert.equal(stored(renamed, { a: 1 }), '{"a":1}');
+});

@@ -1,0 +1,151 @@
+/** Ordinary input through the CLI, the client, HTTP and WebSockets, against one real node. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { after, before, test } from 'node:test';
+import { WebSocket } from 'ws';
+import type { Event, FlotillaClient } from '../../../src/client/index.js';
+import { type CliOptions, runCli, startCli } from '../../support/processes/cli.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
+
+let cluster: Cluster;
+let client: FlotillaClient;
+
+before(async () => {
+  cluster = await Cluster.plan({ nodes: 1 });
+  await cluster.start();
+  client = cluster.client();
+});
+after(() => cluster.close());
+
+const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le');
+const eventsIn = (glob: string): Promise<Event[]> => Readable.from(client.read({ glob })).toArray();
+const textsIn = async (glob: string): Promise<string[]> => (await eventsIn(glob)).map((event) => event.text());
+const argsOf = (line: string): string[] => ['-H', cluster.node(1).address, ...line.split(' ')];
+
+async function cli(line: string, options?: CliOptions): ReturnType<typeof runCli> {
+  const result = await runCli(argsOf(line), options);
+  assert.equal(result.code, 0, result.stderr);
+  return result;
+}
+
+function fileWith(name: string, content: Buffer): string {
+  writeFileSync(join(cluster.dataDir, name), content);
+  return join(cluster.dataDir, name);
+}
+
+test('produce takes fields, files and UTF-16 lines', async () => {
+  const bytes = Buffer.from('fffe00ff0a', 'hex');
+  const flags = '--type paid --content-type image/x-raw --metadata a=b=c --json';
+  const { stdout, stderr } = await cli(`produce -n /file ${flags} --file ${fileWith('raw', bytes)}`);
+  const { type, contentType, metadata, data } = await client.get(JSON.parse(stdout).id);
+  assert.deepEqual(
+    [type, contentType, metadata.get('a'), Buffer.from(data), stderr],
+    ['paid', 'image/x-raw', 'b=c', bytes, ''],
+  );
+  await cli('produce -n /lines --stdin', { stdin: utf16('one\r\ntwö\r\n') });
+  assert.deepEqual(await textsIn('/lines'), ['one', 'twö']);
+  assert.equal(JSON.parse((await cli('export --glob /lines --since 1h --last 1')).stdout).data, 'twö');
+});
+
+test('unused input is reported, and an idle pipe does not block', async () => {
+  const { stderr } = await cli('produce -n /piped', { stdin: 'hello\n', env: { FLOTILLA_CLIENT_STREAMS: 'a' } });
+  assert.match(stderr, /did you mean FLOTILLA_CLIENT_STREAM\?.*--stdin/s);
+  assert.deepEqual(await once(startCli(argsOf('produce -n /piped')), 'exit'), [0, null]);
+  assert.deepEqual(await textsIn('/piped'), ['', '']);
+  assert.match((await cli(`cluster ca --cluster-key ${cluster.newKey('unused').path}`)).stderr, /--host has no effect/);
+});
+
+test('stream create takes schemas and common units, and aliases reach their flags', async () => {
+  const schema = fileWith('schema.json', utf16('{"type":"object"}\r\n'));
+  await cli(`stream create units --max-bytes 10GB --max-age 1h30m --schema /**=${schema}`);
+  const units = cluster.client({ stream: 'units' });
+  const { maxBytes, maxAgeMs, schemas } = (await units.stream()).settings;
+  assert.deepEqual([maxBytes, maxAgeMs, schemas], [1e10, 5_400_000, { '/**': { type: 'object' } }]);
+  await units.produce({ namespace: '/a', data: {} });
+  await units.group('g', { start: 'end' }).create();
+  assert.equal(JSON.parse((await cli('group reset g --stream units --start BEGINNING --json')).stdout).lag, 1);
+  assert.equal((await cli('group rm g --stream units --yes')).stderr, '');
+  assert.deepEqual(await units.groups(), []);
+});
+
+const url = (path: string): string => `//127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/${path}`;
+const post = (path: string, body: string | Buffer): Promise<Response> =>
+  fetch(`http:${url(path)}`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+
+test('JSON data keeps its digits over HTTP, WebSockets and import', async () => {
+  const data = '{"n":9007199254740993}';
+  const event = `{"namespace":"/json","data":${data}}`;
+  assert.equal((await post('events', utf16(`[${event}]`))).status, 201);
+  const socket = new WebSocket(`ws:${url('socket')}`);
+  await once(socket, 'open');
+  socket.send(`{"op":"publish","events":[${event}]}`);
+  await once(socket, 'message');
+  socket.close();
+  const stdin = utf16(`${event}\r\n\r\n${event.replace('993', '992')}`);
+  await cli('import -n /json -n /other --where data.n==9007199254740993', { stdin });
+  assert.deepEqual(await textsIn('/json'), [data, data, data]);
+});
+
+test('HTTP refuses a body that it would read only in part', async () => {
+  assert.equal((await post('groups', '{"name":"h","settings":{"order":"ALL"}}')).status, 201);
+  assert.equal((await client.group('h').info()).order, 'all');
+  assert.match(await (await post('channels', '{"name":"c","filter":{},"filter":{}}')).text(), /duplicate key/);
+  assert.match(await (await post('groups/h/parked/replay', '{"dryRun":true}')).text(), /takes no body/);
+  assert.equal((await post('groups/h/parked/replay', '{}')).status, 200);
+});
+
+test('an aggregate starts from an untouched state and covers everything below its namespace', async (context) => {
+  const warnings = captureWarnings(context);
+  const namespaces = ['/cart', '/cart/a', '/cart/.b', '/cart/.b/.c/d'];
+  await client.append([...namespaces, '/carts'].map((namespace) => ({ namespace })));
+  class Cart {
+    seen = new Map<string, string[]>([['all', []]]);
+  }
+  const evolve = (state: Cart, { namespace }: Event): Cart => {
+    state.seen.get('all')?.push(namespace);
+    return state;
+  };
+  const plain = client.aggregate('/cart/', { ...new Cart() }, evolve);
+  const cloned = client.aggregate('/cart', new Cart(), evolve, { clone: () => new Cart() });
+  for (const cart of [plain, plain, cloned, cloned]) assert.deepEqual((await cart.read()).seen.get('all'), namespaces);
+  await assert.rejects(
+    plain.change(() => ({ namespace: '/cart' }) as never),
+    /must return an array/,
+  );
+  assert.equal(warnings.length, 0);
+  assert.ok((await client.aggregate('/cart/a', new Cart(), evolve).read()) instanceof Cart);
+  assert.match(String(warnings), /modified a class instance/);
+});
+
+test('a decision that modifies the state does not affect its retry', async () => {
+  const event = { namespace: '/retried' };
+  const seen: number[] = [];
+  await client
+    .aggregate('/retried', { n: 0 }, ({ n }) => ({ n: n + 1 }))
+    .change(async (state) => {
+      if (seen.push(state.n) === 1) await client.produce(event);
+      state.n += 100;
+      return [event];
+    });
+  assert.deepEqual(seen, [0, 1]);
+});
+
+test('an aggregate reports that retention has removed events', async (context) => {
+  const warnings = captureWarnings(context);
+  await client.createStream('trimmed');
+  const trimmed = cluster.client({ stream: 'trimmed' });
+  const count = (history?: 'complete' | 'partial') => trimmed.aggregate('/a', 0, (n) => n + 1, { history }).read();
+  await trimmed.append(new Array(10).fill({ namespace: '/a' }));
+  assert.deepEqual([await count('complete'), await count()], [10, 10]);
+  await trimmed.setStream({ maxEvents: 3 });
+  await until('retention has been applied', async () => (await count('partial')) === 3);
+  await assert.rejects(count('complete'), { code: 'POSITION_REMOVED' });
+  assert.equal(warnings.length, 0);
+  assert.deepEqual([await count(), await count(), warnings.length], [3, 3, 1]);
+  assert.match(String(warnings), /retention/);
+});
