@@ -5,6 +5,7 @@ import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
+import { backlogAgeText, backlogText } from './backlog-text.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
 
@@ -97,7 +98,17 @@ function listCommand(): Command {
   });
 }
 
-const FIGURES = ['lag', 'in flight', 'members', 'acknowledged', 'redelivered', 'parked', 'skipped'] as const;
+const FIGURES = [
+  'lag',
+  'in flight',
+  'members',
+  'acknowledged',
+  'redelivered',
+  'parked',
+  'skipped',
+  'backlog',
+  'backlog age',
+] as const;
 
 function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
   return {
@@ -108,6 +119,8 @@ function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
     redelivered: String(group.redelivered),
     parked: String(group.parked),
     skipped: String(group.skipped),
+    backlog: backlogText(group),
+    'backlog age': backlogAgeText(group),
   };
 }
 
@@ -127,7 +140,8 @@ function showCommand(): Command {
 }
 
 const SET_HELP = `Omitted settings are unchanged, but any filter option replaces the whole filter.
-Consumers continue automatically, and unacknowledged events are redelivered.
+Consumers continue automatically. If the filter or the order changes,
+unacknowledged events are redelivered.
 To change the position, use "flotilla group reset".
 
 Examples:

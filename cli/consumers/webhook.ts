@@ -13,6 +13,7 @@ import {
   withReader,
 } from '../io/options.js';
 import { oneLine, printResult, tableOf } from '../io/output.js';
+import { backlogAgeText, backlogText } from './backlog-text.js';
 import { ORDERS, resetCommand } from './group.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
@@ -269,6 +270,8 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['order', webhook.order],
     ['format', webhook.format],
     ['lag', String(webhook.lag)],
+    ['backlog', backlogText(webhook)],
+    ['backlog age', backlogAgeText(webhook)],
     ['delivered', String(webhook.acknowledged)],
     ['failed attempts', String(webhook.redelivered)],
     ['parked', String(webhook.parked)],

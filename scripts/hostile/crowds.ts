@@ -75,7 +75,10 @@ export async function silentMembers(attack: Attack): Promise<void> {
     // Half of them do not even read.
     if (member % 2 === 0) consuming?.resume();
     const joining = proto.ConsumeRequest.encode({
-      request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false, incarnation: '' } },
+      request: {
+        $case: 'join',
+        value: { stream: '', group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' },
+      },
       credit: LIMITS.groupMemberEvents,
     });
     consuming?.write(prefixed(joining.finish()));

@@ -1,5 +1,6 @@
 import { ACCESS_LIMITS } from './access-limits.js';
 import { CLIENT_LIMITS } from './client-limits.js';
+import { CONSUMER_LIMITS } from './consumer-limits.js';
 import { HTTP_LIMITS } from './http-limits.js';
 import { INDEX_LIMITS } from './index-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
@@ -368,6 +369,7 @@ export const LIMITS = {
 
   ...ACCESS_LIMITS,
   ...CLIENT_LIMITS,
+  ...CONSUMER_LIMITS,
   ...HTTP_LIMITS,
   ...INDEX_LIMITS,
   ...TIME_LIMITS,

@@ -83,7 +83,7 @@ export class FlotillaClient implements AsyncDisposable {
   constructor(options: ClientOptions = {}) {
     // Each call that is under way listens.
     setMaxListeners(0, this.closing.signal);
-    const context = { closing: this.closing.signal, ...contextOf(options) };
+    const context = { closing: this.closing.signal, workers: new Set<Promise<void>>(), ...contextOf(options) };
     const onConnected = (address: string): void => void this.members.connected(address);
     this.context = { ...context, pool: new ConnectionPool(context), onConnected };
     this.members = new LearnedMembers(this.context);
@@ -362,11 +362,12 @@ export class FlotillaClient implements AsyncDisposable {
     return streamInfoFrom(await askInTurn(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }));
   }
 
-  /** Ends reads with CANCELLED, waits for pending appends to complete or time out, and disconnects. */
+  /** Ends reads with CANCELLED, stops workers, waits for pending appends to complete or time out, and disconnects. */
   async close(): Promise<void> {
     this.closing.abort();
     this.context.pool.close(clientClosed());
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
+    await Promise.allSettled(this.context.workers ?? []);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -13,6 +13,7 @@ import {
   PROGRESS_KEYS,
   startOf,
 } from './groups/group-options.js';
+import { durationOf, wholeNumberOf } from './groups/numbers.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
 
@@ -161,7 +162,7 @@ export class Webhook {
   async rotateSecret(options: SecretOptions = {}, call: CallOptions = {}): Promise<string> {
     checkSecretOptions(options);
     const { secret = '', overlapMs = LIMITS.secretOverlapMs } = options;
-    const request = { ...this.named(), secret, overlapMs };
+    const request = { ...this.named(), secret, overlapMs: durationOf(overlapMs, 'overlapMs', Number.MAX_SAFE_INTEGER) };
     return (await askInTurn(this.context, WEBHOOK, 'rotateWebhookSecret', request, { signal: signalOf(call) })).secret;
   }
 
@@ -197,9 +198,10 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = groupSettingsOf(options);
   return {
     // 0 stands for what is not said.
-    maxRedirects: options.maxRedirects === 0 ? -1 : maxRedirects,
-    maxPerMinute: options.maxPerMinute === 0 ? -1 : maxPerMinute,
-    ...{ url, timeoutMs, filter, order, maxDeliveries, backoffMs, backoffMaxMs },
+    maxRedirects: options.maxRedirects === 0 ? -1 : wholeNumberOf(maxRedirects, 'maxRedirects', -1),
+    maxPerMinute: options.maxPerMinute === 0 ? -1 : wholeNumberOf(maxPerMinute, 'maxPerMinute', -1),
+    timeoutMs: durationOf(timeoutMs, 'timeoutMs'),
+    ...{ url, filter, order, maxDeliveries, backoffMs, backoffMaxMs },
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
   };

@@ -10,11 +10,12 @@ import type {
   MemberRequest,
   NewGroupSettings,
 } from '../service/index.js';
+import { backlogOf } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
 import { eventToProto, type proto, refuseSeconds } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { filterToProto } from './channel-handlers.js';
-import { deliveriesToProto, settledToProto, settlementFromProto } from './member-mapping.js';
+import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './member-mapping.js';
 
 /** proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
@@ -50,7 +51,12 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
             if (message.request?.$case === 'join') isPacked = message.request.value.packed;
             return onRequest(requestFromProto(message, call));
           }),
-        answer: (answer) => stream.send(answerToProto(answer, isPacked)),
+        answer: (answer) => {
+          // A handler that blocks its process cannot answer pings, but its lease is still valid.
+          if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
+          if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
+          return stream.send(answerToProto(answer, isPacked));
+        },
       });
     },
     listParked: async (request, stream, call) => {
@@ -102,13 +108,15 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
   }
 }
 
-export function groupToProto({ settings, members, ...group }: GroupInfo): proto.Group {
+export function groupToProto(group: GroupInfo): proto.Group {
+  const { settings, members } = group;
   const { filter, order, ...numbers } = settings;
   const { name, generation, lag, inFlight, acknowledged, parked, skipped, redelivered } = group;
   return {
     name,
     generation,
     lag,
+    ...backlogOf(group),
     inFlight,
     members: [...members],
     acknowledged,
@@ -138,5 +146,8 @@ function requestFromProto(
 function answerToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
   if (answer.kind === 'settled') return settledToProto(answer);
   if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
-  return { response: { $case: 'joined', value: groupToProto(answer.group) }, incarnation: answer.incarnation };
+  if (answer.kind === 'expired') return responseOf({ $case: 'expired', value: { deliveryIds: [...answer.ids] } });
+  if (answer.kind === 'changed') return responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs });
+  const { group, incarnation, tracksLeases = false } = answer;
+  return { response: { $case: 'joined', value: groupToProto(group) }, incarnation, tracksLeases };
 }

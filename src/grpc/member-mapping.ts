@@ -1,18 +1,19 @@
 import { consecutive, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
-import type { Delivery, Refusal } from '../stream/index.js';
+import { type Delivery, ExpiredDeliveries, type Refusal } from '../stream/index.js';
 import { eventToProto, failureToProto, packGathered, type proto, receiptToProto } from '../wire/index.js';
 
 export function settlementFromProto(
-  { requestId, answers, append }: proto.Settlement,
+  { requestId, answers, append, cancelCredit }: proto.Settlement,
   batchOf: (append: proto.AppendRequest) => NewBatch,
 ): NumberedSettlement {
-  return { requestId, batch: append && batchOf(append), ...answersFromProto(answers) };
+  return { requestId, cancelsCredit: cancelCredit, batch: append && batchOf(append), ...answersFromProto(answers) };
 }
 
 function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettlement, 'requestId' | 'batch'> {
   const acknowledged: number[] = [];
   const extended: number[] = [];
+  const held: number[] = [];
   const refused: Refusal[] = [];
   let left = LIMITS.groupMemberEvents;
   for (const { deliveryId, more, outcome } of answers) {
@@ -26,10 +27,19 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
     const ids = consecutive(deliveryId, 1 + more);
     if (outcome.$case === 'done') acknowledged.push(...ids);
     else if (outcome.$case === 'extend') extended.push(...ids);
-    else if (outcome.$case === 'park') refused.push(...ids.map((id) => ({ id, parkedFor: outcome.value })));
-    else refused.push(...ids.map((id) => ({ id, retryMs: outcome.value.afterMs || undefined })));
+    else if (outcome.$case === 'hold') held.push(...ids);
+    else refused.push(...ids.map((id) => refusalOf(id, outcome)));
   }
-  return { acknowledged, extended, refused };
+  return { acknowledged, extended: extended.concat(held), held, refused };
+}
+
+function refusalOf(
+  id: number,
+  outcome: Extract<proto.Answer['outcome'], { $case: 'park' | 'release' | 'retry' }>,
+): Refusal {
+  if (outcome.$case === 'park') return { id, parkedFor: outcome.value };
+  if (outcome.$case === 'release') return { id, retryMs: 0, isReleased: true };
+  return { id, retryMs: outcome.value.afterMs || undefined, error: outcome.value.error || undefined };
 }
 
 /** `isPacked`: the member takes events that were not delivered before packed together. */
@@ -37,21 +47,28 @@ export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boo
   const [first] = deliveries;
   if (isPacked && first !== undefined && deliveries.every(({ attempt }) => attempt === 1)) {
     const gathered = packGathered(deliveries.map(({ event }) => event));
-    return { response: { $case: 'packed', value: { firstDeliveryId: first.id, gathered } }, incarnation: '' };
+    return responseOf({ $case: 'packed', value: { firstDeliveryId: first.id, gathered } });
   }
   const value = deliveries.map(({ id, attempt, event }) => ({ deliveryId: id, attempt, event: eventToProto(event) }));
-  return { response: { $case: 'deliveries', value: { deliveries: value } }, incarnation: '' };
+  return responseOf({ $case: 'deliveries', value: { deliveries: value } });
 }
 
 export function settledToProto({
   requestId,
   outcome,
 }: Extract<MemberAnswer, { kind: 'settled' }>): proto.ConsumeResponse {
-  return { response: { $case: 'settled', value: { requestId, outcome: outcomeToProto(outcome) } }, incarnation: '' };
+  const expiredIds = outcome instanceof ExpiredDeliveries ? [...outcome.ids] : [];
+  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds };
+  return responseOf({ $case: 'settled', value });
 }
 
 function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Settled['outcome'] {
   if (outcome === undefined) return undefined;
   if (!(outcome instanceof FlotillaError)) return { $case: 'receipt', value: receiptToProto(outcome) };
   return { $case: 'failure', value: failureToProto(outcome) };
+}
+
+/** Any response except `joined`. */
+export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
+  return { response, incarnation: '', tracksLeases: false };
 }

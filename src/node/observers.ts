@@ -1,7 +1,7 @@
 import type { ActorId, GroupId } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { forwardedBatchOf, lagOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
+import { forwardedBatchOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
 import type { PeerLinks } from '../peer/index.js';
 import type { GroupObserver, Logger } from '../raft-group/index.js';
 import { roleOf } from '../service/index.js';
@@ -15,6 +15,7 @@ import {
 } from '../stream/index.js';
 import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 import { mirrorDeprecated } from './compat/deprecated-metrics.js';
+import { mirrorConsumerGroups } from './consumer-metrics.js';
 
 /** Counts what a group tells, over all groups of the node, and logs what an operator wants to know of it. */
 export function observeGroup(
@@ -132,13 +133,19 @@ export function mirror(
     metrics.diskMinFreeBytes.set(space.thresholdBytes);
     metrics.diskBallastBytes.set(space.ballastBytes);
     metrics.diskPressure.set(space.pressure);
-    mirrorStreams(replication, metrics, measuredStreams);
+    const measured = oldestStreams(replication, measuredStreams);
+    mirrorStreams(replication, metrics, measured);
     mirrorDeprecated(replication, space, metrics);
+    return mirrorConsumerGroups(measured, metrics);
   });
 }
 
 /** All streams are counted, and the oldest of the cluster have figures of their own: the same ones on every node. */
-function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics, measured: number): void {
+function mirrorStreams(
+  { streams, cluster }: Replication,
+  metrics: Metrics,
+  measured: ReadonlyMap<string, Stream>,
+): void {
   const all = [...streams.all];
   const roles = all.map(roleOf);
   for (const role of RAFT_ROLES) metrics.streams.set(role, roles.filter((each) => each === role).length);
@@ -148,11 +155,18 @@ function mirrorStreams({ streams, cluster }: Replication, metrics: Metrics, meas
   metrics.indexMemoryBytes.set(streams.indexMemoryBytes);
   metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
   for (const each of byStream(metrics)) each.reset();
+  for (const [name, stream] of measured) mirrorStream(name, stream, metrics);
+}
+
+/** This node's replicas of the cluster's oldest streams, by name. */
+function oldestStreams({ streams, cluster }: Replication, count: number): Map<string, Stream> {
+  const found = new Map<string, Stream>();
   const named = cluster.state.streams.length === 0 ? [DEFAULT] : cluster.state.streams;
-  for (const { name, group } of named.slice(0, measured)) {
+  for (const { name, group } of named.slice(0, count)) {
     const stream = streams.get(group);
-    if (stream !== undefined) mirrorStream(name, stream, metrics);
+    if (stream !== undefined) found.set(name, stream);
   }
+  return found;
 }
 
 /** Before the cluster's first leader has made the catalogue. */
@@ -160,11 +174,10 @@ const DEFAULT = { name: DEFAULT_STREAM, group: DEFAULT_GROUP };
 
 function byStream(metrics: Metrics): readonly { reset(): void }[] {
   const { raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag } = metrics;
-  const { streamBytes, logBeginIndex, firstCounter, consumerGroups } = metrics;
+  const { streamBytes, logBeginIndex, firstCounter } = metrics;
   return [
     ...[raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag],
     ...[streamBytes, logBeginIndex, firstCounter],
-    ...Object.values(consumerGroups),
   ];
 }
 
@@ -183,20 +196,6 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
   for (const [peer, index] of group.matchIndexes() ?? []) {
     metrics.matchIndex.set({ ...labels, peer }, index);
     metrics.replicationLag.set({ ...labels, peer }, Math.max(0, group.tail.index - index));
-  }
-  if (group.role === 'leader') mirrorConsumerGroups(name, stream, metrics);
-}
-
-function mirrorConsumerGroups(stream: string, { state, consumers }: Stream, metrics: Metrics): void {
-  const { lag, inFlight, parked, redelivered, skipped } = metrics.consumerGroups;
-  for (const group of state.groups.all()) {
-    const labels = { stream, group: group.name };
-    lag.set(labels, lagOf(group, state.nextCounter));
-    inFlight.set(labels, consumers.figuresOf(group).inFlight);
-    parked.set(labels, group.parked);
-    // They are counted in the stream's state, which every leader goes on from.
-    redelivered.inc(labels, group.redelivered);
-    skipped.inc(labels, group.skipped);
   }
 }
 

@@ -19,7 +19,8 @@ export interface ChannelBounds extends KeepaliveOptions {
 
 /** grpc-js's own defaults for a server are unlimited. */
 export const SERVER_OPTIONS: ChannelOptions = {
-  ...bothSides({}),
+  // The server sends its own pings; see keepalive.ts.
+  ...bothSides({ keepaliveTimeMs: -1 }),
   'grpc.max_concurrent_streams': LIMITS.concurrentStreamsPerConnection,
   'grpc.max_connection_idle_ms': LIMITS.connectionIdleMs,
   // Node.js takes this in megabytes.

@@ -14,6 +14,7 @@ import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY } from '../b
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
 import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
+import { allowSilence } from './keepalive.js';
 import type { OnAnswered } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
 import { callerGone, metadataOf, publicError, statusFromError, textOf } from './status.js';
@@ -34,6 +35,8 @@ export interface CallContext {
   readonly sentAfterMs: number;
   /** Sends the headers before the first message, which they come with otherwise: the caller sees that it was let in. */
   sendHeaders(headers?: Readonly<Record<string, string>>): void;
+  /** Keeps the connection open even if the caller answers no pings for this long. */
+  allowSilence?(ms: number): void;
 }
 
 export interface ServerStream<Response> {
@@ -150,6 +153,11 @@ class Call implements CallContext {
 
   sendHeaders(headers: Readonly<Record<string, string>> = {}): void {
     this.surface.sendMetadata(metadataOf(headers));
+  }
+
+  allowSilence(ms: number): void {
+    const session = this.inbound.streamOf(this.surface.metadata)?.session;
+    if (session !== undefined) allowSilence(session, ms);
   }
 
   onGone(listener: (error: Error) => void): void {

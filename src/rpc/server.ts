@@ -13,6 +13,7 @@ import { SERVER_OPTIONS } from './connections.js';
 import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
 import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.js';
 import { Inbound } from './inbound.js';
+import { keepAlive } from './keepalive.js';
 import { packageFile } from './package-file.js';
 import type { PortConnections } from './port-connections.js';
 import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
@@ -134,7 +135,8 @@ export class RpcServer {
   async listen(host: string, port: number): Promise<number> {
     assert(this.listener === undefined, 'a server listens once');
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
-    for (const http2Server of http2ServersOf(this.server)) this.inbound.standBefore(http2Server);
+    for (const http2Server of http2ServersOf(this.server))
+      this.inbound.standBefore(http2Server.on('session', keepAlive));
     this.listener = new Listener(this.options.security, this.inbound.sockets.port, (socket) =>
       injector.injectConnection(socket),
     );

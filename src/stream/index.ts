@@ -1,8 +1,9 @@
-export { unknownGroup } from './consumers/consumers.js';
+export type { BacklogFigures } from './consumers/backlog.js';
+export { type GroupFigures, unknownGroup } from './consumers/consumers.js';
 export type { Delivery, MemberPort, Refusal, Seat, Settlement } from './consumers/member.js';
+export { ExpiredDeliveries } from './consumers/member.js';
 export { type ParkedEvent, parkedEventOf } from './consumers/parked.js';
 export type { PullTerms } from './consumers/pulling-member.js';
-export type { RunnerFigures } from './consumers/runner.js';
 export { selected } from './consumers/selected.js';
 export type { Ancestor } from './descendants.js';
 export type { Descendant } from './descent.js';

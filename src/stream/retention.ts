@@ -10,6 +10,9 @@ interface Applied {
   readonly nextCounter: number;
 }
 
+/** Runs `remove`, which deletes the events before a counter. It may read them first. */
+type Removing = (firstKept: number, remove: () => Promise<unknown>) => Promise<unknown>;
+
 /**
  * Keeps a stream within its settings. The leader alone finds out where the log should begin by now, at most once an
  * interval, and says so in a record; that takes effect everywhere at the same place of the log. It looks up one place
@@ -21,6 +24,7 @@ interface Applied {
  */
 export class Retention {
   private readonly options: Omit<StreamOptions, 'random'>;
+  private readonly removing: Removing;
   private readonly deadline: Deadline;
   private dueMs = Number.POSITIVE_INFINITY;
   private isChecking = false;
@@ -30,7 +34,8 @@ export class Retention {
   /** When the first event that is kept gets too old, or a failed look is tried again. */
   private againMs = Number.POSITIVE_INFINITY;
 
-  constructor(options: Omit<StreamOptions, 'random'>) {
+  constructor(options: Omit<StreamOptions, 'random'>, removing: Removing = (_, remove) => remove()) {
+    this.removing = removing;
     this.options = options;
     this.deadline = options.deadlines.add(() => void this.check());
   }
@@ -100,7 +105,9 @@ export class Retention {
     if (firstCounter > firstOf(group).firstCounter) {
       const index = firstCounter >= applied.nextCounter ? applied.index : await this.indexBefore(firstCounter);
       if (index !== undefined)
-        await group.execute(logBeginCommand(group.self, { firstCounter: counter(firstCounter), index }));
+        await this.removing(firstCounter, () =>
+          group.execute(logBeginCommand(group.self, { firstCounter: counter(firstCounter), index })),
+        );
     }
     const { maxAgeMs } = this.state.settings ?? {};
     if (maxAgeMs !== undefined) await this.planAge(maxAgeMs);

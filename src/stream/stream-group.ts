@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
-import type { Clock, Deadlines, Group } from '../raft-group/index.js';
+import type { ActiveVersion, Clock, Deadlines, Group, Semaphore } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
@@ -29,6 +29,9 @@ export interface StreamsBudget {
   readonly turns: ReadTurns;
   readonly index: IndexBudget;
   readonly groupMemory: GroupMemory;
+  readonly webhookMemory: GroupMemory;
+  /** Log reads that count backlogs. */
+  readonly countingReads: Semaphore;
   readonly unheard: UnheardBatches;
 }
 
@@ -37,6 +40,7 @@ export interface StreamOptions {
   readonly group: StreamGroup;
   readonly stored: StreamLog;
   readonly clock: Clock;
+  readonly activeVersion: ActiveVersion;
   readonly deadlines: Deadlines;
   readonly random: Random;
   readonly electionTimeoutMs: number;

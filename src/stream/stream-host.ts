@@ -1,7 +1,14 @@
-import { type ActorId, FlotillaError, type GroupId, type Random } from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.js';
 import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
-import type { Clock, CommandTransport, GroupHost, OwnOptions } from '../raft-group/index.js';
+import {
+  type ActiveVersion,
+  type Clock,
+  type CommandTransport,
+  type GroupHost,
+  type OwnOptions,
+  Semaphore,
+} from '../raft-group/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
 import { IndexBudget } from './event-index/index.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
@@ -15,6 +22,7 @@ export interface StreamHostOptions {
   readonly storage: StreamStorage;
   readonly transport: CommandTransport<StreamCommand>;
   readonly clock: Clock;
+  readonly activeVersion: ActiveVersion;
   readonly random: Random;
   readonly onFatal: (error: unknown) => void;
 }
@@ -36,16 +44,18 @@ export class StreamHost {
       turns: new ReadTurns(options.clock),
       index: new IndexBudget(options.clock),
       groupMemory: new GroupMemory(),
+      webhookMemory: new GroupMemory(),
+      countingReads: new Semaphore(LIMITS.backlogReads),
       unheard: new UnheardBatches(),
     };
   }
 
   /** Adds a stream with a group that is in the storage. */
   add(hosted: HostedStream): Stream {
-    const { groups, storage, transport, clock, random, onFatal } = this.options;
+    const { groups, storage, transport, clock, random, onFatal, activeVersion } = this.options;
     const group = groups.add(hosted, { kind: STREAM_KIND, toLeader: transport });
     const { deadlines, electionTimeoutMs } = groups;
-    const shared = { random, onFatal, budget: this.budget, deadlines, electionTimeoutMs };
+    const shared = { random, onFatal, activeVersion, budget: this.budget, deadlines, electionTimeoutMs };
     const stream = new Stream({ clock, ...shared, ...hosted, group, stored: storage.group(group.id) });
     this.streams.set(group.id, stream);
     return stream;

@@ -72,7 +72,7 @@ export class Stream {
   readonly subscribers: Pick<Subscribers, 'run'>;
 
   constructor(options: StreamOptions) {
-    const { group, stored, clock, budget, streamObserver, onFatal } = options;
+    const { group, stored, clock, budget, streamObserver, onFatal, activeVersion } = options;
     const { turns } = budget;
     this.group = group;
     this.options = options;
@@ -84,7 +84,9 @@ export class Stream {
     this.events = new EventLookup(group, index);
     this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
     this.checks = new EventChecks({ group, turns });
-    const consumers = new Consumers({ group, clock, budget, index }, (progress, batch) => this.settle(progress, batch));
+    const consumers = new Consumers({ group, clock, budget, index, activeVersion }, (progress, batch) =>
+      this.settle(progress, batch),
+    );
     this.consumers = consumers;
     const webhooks = new Webhooks(options, consumers);
     this.webhooks = webhooks;
@@ -92,7 +94,7 @@ export class Stream {
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
     this.arrivals = new Arrivals(options);
-    const retention = new Retention(options);
+    const retention = new Retention(options, (firstKept, remove) => consumers.removing(firstKept, remove));
     const logTime = new LogTimeKeeper(options);
     let { firstCounter } = this.state.begin;
     group.listen({

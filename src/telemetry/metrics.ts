@@ -39,7 +39,7 @@ export type Metrics = ReturnType<typeof createMetrics>;
 export function createMetrics() {
   const registry = new Registry();
   const instruments = instrumentsOf(registry);
-  const callbacks: (() => void)[] = [];
+  const callbacks: (() => unknown)[] = [];
   const processGauges = processMetrics(instruments);
   const eventLoop = new EventLoopMonitor();
   callbacks.push(() => {
@@ -61,12 +61,12 @@ export function createMetrics() {
     ...processGauges,
     ...deprecatedMetrics(instruments),
     /** Runs `callback` at each scrape, before anything is read: for gauges that mirror a state. */
-    onCollect: (callback: () => void): void => {
+    onCollect: (callback: () => unknown): void => {
       callbacks.push(callback);
     },
     /** What /metrics answers, in Prometheus' text format. */
     exposition: async (): Promise<{ readonly contentType: string; readonly body: string }> => {
-      for (const callback of callbacks) callback();
+      await Promise.all(callbacks.map((callback) => callback()));
       return { contentType: registry.contentType, body: await registry.metrics() };
     },
     /** Stops what the process metrics sample by. */
@@ -217,6 +217,18 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
     lag: gaugeByGroup(
       'flotilla_consumer_group_lag_events',
       "Leader only: events after the consumer group's position, plus pending replays.",
+    ),
+    backlog: gaugeByGroup(
+      'flotilla_consumer_group_backlog_events',
+      'Leader only: matching events that are not yet settled.',
+    ),
+    backlogAge: gaugeByGroup(
+      'flotilla_consumer_group_backlog_age_seconds',
+      'Leader only: age of the oldest event in the backlog.',
+    ),
+    uncounted: gaugeByGroup(
+      'flotilla_consumer_group_uncounted_events',
+      'Leader only: events that the count of the backlog has not reached yet.',
     ),
     inFlight: gaugeByGroup(
       'flotilla_consumer_group_in_flight_events',

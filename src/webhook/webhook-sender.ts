@@ -4,10 +4,10 @@ import https from 'node:https';
 import { isIP } from 'node:net';
 import { LIMITS, messageOf } from '../base/index.js';
 import { excerpt, shorten } from '../event/index.js';
-import { Semaphore } from '../raft-group/index.js';
 import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/index.js';
 import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';
+import { RequestSlots } from './request-slots.js';
 import { signatures } from './signature.js';
 
 export interface WebhookSenderOptions {
@@ -38,7 +38,7 @@ const REDIRECTS: readonly number[] = [307, 308];
 /** Sends events over HTTP as Standard Webhooks has it, from this node. */
 export class WebhookSender implements WebhookTransport {
   private readonly options: WebhookSenderOptions;
-  private readonly underWay = new Semaphore(LIMITS.webhookRequests);
+  private readonly underWay = new RequestSlots(LIMITS.webhookRequests);
   /** Connections are kept for the next event: the guard has seen where they lead. */
   private readonly agents = {
     http: new http.Agent({ keepAlive: true, timeout: LIMITS.webhookIdleMs }),
@@ -50,7 +50,7 @@ export class WebhookSender implements WebhookTransport {
   }
 
   post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
-    return this.underWay.run(async () => {
+    return this.underWay.run(request.webhook, async () => {
       const { timeoutMs } = request.webhook;
       const ending = new AbortController();
       const end = (): void => ending.abort(new Error('it was given up'));

@@ -276,7 +276,7 @@ test('an event whose answer waits behind a change of its group is not delivered 
   Reflect.set(consumers, 'append', (...entry: Parameters<typeof append>) => held.then(() => append(...entry)));
   const { seat, deliveries } = await join(cluster, 1, 1);
   const answered = seat.settle({ ...NOTHING, acknowledged: deliveries.map(({ id }) => id) });
-  void consumers.change({ action: 'set', name: 'a', settings: { ...GROUP_SETTINGS, maxDeliveries: 3 } });
+  void consumers.change({ action: 'set', name: 'a', settings: { ...GROUP_SETTINGS, order: 'none' } });
   await cluster.commitIsKnown();
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
   await Promise.all([assert.rejects(consumers.join('a', port), { code: 'NOT_READY' }), cluster.commitIsKnown()]);

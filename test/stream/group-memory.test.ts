@@ -6,10 +6,15 @@ import { GroupMemory, GroupShare } from '../../src/stream/consumers/group-memory
 test('groups that wait for memory do not all go on with what one of them gives back', async () => {
   const memory = new GroupMemory();
   const ends: (() => void)[] = [];
-  const { signal } = new AbortController();
-  const reads = Array.from({ length: 200 }, () =>
-    new GroupShare(memory).reading(signal, () => new Promise((resolve) => ends.push(() => resolve([])))),
-  );
+  const reads = Array.from({ length: 200 }, async () => {
+    const share = new GroupShare(memory);
+    let resume = (): void => undefined;
+    while (!share.allows('reserve', () => resume()))
+      await new Promise<void>((resolve) => {
+        resume = resolve;
+      });
+    await share.reading(() => new Promise((resolve) => ends.push(() => resolve([]))));
+  });
   const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   await settled();
   const atOnce = (2 * LIMITS.groupsBytes) / LIMITS.readChunkBytes;

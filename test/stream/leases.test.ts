@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Lanes } from '../../src/stream/consumers/lanes.js';
 import { Leases } from '../../src/stream/consumers/leases.js';
-import type { Member } from '../../src/stream/consumers/member.js';
+import { Member } from '../../src/stream/consumers/member.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { openEvent } from '../support/fakes/consumer-group.js';
 import { fc } from '../support/fast-check.js';
@@ -10,9 +10,9 @@ import { fc } from '../support/fast-check.js';
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });
 
-test('leases are found by their ids and end in order, however they are given, extended and ended', () => {
+test('leases are found by their ids and end on time, however they are given, extended and ended', () => {
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
-  const member: Member = { port, inFlight: 0, credit: 0, unsentBytes: 0, isWaiting: false };
+  const member = new Member(port);
   fc.assert(
     fc.property(STEPS, (steps) => {
       const leases = new Leases(FIRST_ID);
@@ -21,9 +21,9 @@ test('leases are found by their ids and end in order, however they are given, ex
         const [chosen] = step === 'give' ? [] : held.splice(choice % held.length, 1);
         if (chosen === undefined) {
           const open = openEvent(untilMs + 1);
-          held.push({ id: leases.give(open, { member, untilMs }), open, untilMs });
+          held.push({ id: leases.give(open, { member, untilMs, isStarted: false }), open, untilMs });
         } else if (step === 'extend') {
-          leases.extend(chosen.open, untilMs);
+          leases.extend(chosen.open, { member, untilMs, isStarted: true });
           held.push({ ...chosen, untilMs });
         } else {
           leases.end(chosen.open);
@@ -31,11 +31,11 @@ test('leases are found by their ids and end in order, however they are given, ex
         }
       }
       assert.ok(held.every(({ id, open }) => leases.get(id) === open));
-      assert.deepEqual([leases.size, leases.firstEndMs], [held.length, held[0]?.untilMs ?? Number.POSITIVE_INFINITY]);
-      assert.deepEqual(
-        leases.endingBy(steps.length / 2).map(({ counter }) => counter),
-        held.filter(({ untilMs }) => untilMs <= steps.length / 2).map(({ open }) => open.counter),
-      );
+      assert.equal(leases.size, held.length);
+      assert.ok(held.every(({ untilMs }) => untilMs >= leases.firstEndMs));
+      const ending = held.filter(({ untilMs }) => untilMs <= steps.length / 2).map(({ open }) => open.counter);
+      assert.deepEqual(new Set(leases.endingBy(steps.length / 2).map(({ counter }) => counter)), new Set(ending));
+      assert.equal(leases.firstEndMs, held[ending.length]?.untilMs ?? Number.POSITIVE_INFINITY);
       assert.equal(leases.get(FIRST_ID - 15), undefined, 'an id of another leader');
     }),
   );

@@ -12,10 +12,10 @@ import {
 } from '../../src/event/index.js';
 import { eventAt, startPosition } from '../../src/service/read/read-position.js';
 import { Feed } from '../../src/stream/consumers/feed.js';
-import { GroupShare } from '../../src/stream/consumers/group-memory.js';
 import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { readWith } from '../service/read-fixture.js';
+import { groupAt } from '../support/fakes/consumer-group.js';
 import { type Fate, fateOf } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -188,26 +188,15 @@ test('a committed batch gets its receipt where retention takes it while its dead
 test('a group goes on where retention takes no event of it, but the record at which it stood', async (t) => {
   const { cluster, stream, append, keepFrom } = await holding(t, '/a', '/a');
   const { group, budget } = stream['options'];
-  const filter = { globs: ['/*'], exclude: [], types: [], where: [], ignoreCase: false };
-  const memory = new GroupShare(budget.groupMemory);
-  const feed = new Feed({
-    group,
-    index: stream.index,
-    turns: budget.turns,
-    memory,
-    name: 'g',
-    filter,
-    position: 0,
-    settled: [],
-  });
-  const { signal } = new AbortController();
-  const read = async () => (await Promise.all([feed.read(signal), cluster.settle()]))[0];
-  assert.equal((await read()).through, 2);
+  const feed = new Feed({ group, index: stream.index, turns: budget.turns }, groupAt(0));
+  const terms = { quota: () => Number.POSITIVE_INFINITY, isDeferred: () => false, onSettled: () => undefined };
+  const read = async () => (await Promise.all([feed.read(terms), cluster.settle()]))[0];
+  assert.equal((await read()).length, 2);
   await Promise.all([stream.changeSettings({ maxEvents: 100 }), cluster.commitIsKnown()]);
   await append('/b');
   await keepFrom(3);
   assert.deepEqual(
-    (await read()).events.map((event) => event.counter),
+    (await read()).map((event) => event.counter),
     [3],
   );
 });

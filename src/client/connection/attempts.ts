@@ -24,6 +24,8 @@ export interface ClientContext {
   readonly connectTimeoutMs: number;
   /** Aborted when the client is closed. */
   readonly closing: AbortSignal;
+  /** @internal Running workers, which `close()` waits for. */
+  readonly workers?: Set<Promise<void>>;
   readonly onConnected: (address: string) => void;
 }
 

@@ -67,7 +67,7 @@ function unwatch(signal: AbortSignal, callback: () => void): void {
 }
 
 /** Runs `action` once if one of the signals is or becomes aborted, until the returned function is called. */
-function onAbort(signals: Signals, action: () => void): () => void {
+export function onAbort(signals: Signals, action: () => void): () => void {
   const release = (): void => {
     for (const signal of signals) if (signal !== undefined) unwatch(signal, aborted);
   };

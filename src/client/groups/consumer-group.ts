@@ -1,9 +1,10 @@
-import { invalidArgument, LIMITS, toFlotillaError } from '../../base/index.js';
+import { inspect } from 'node:util';
+import { invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
 import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
-import { Attempts, type ClientContext, clientClosed } from '../connection/attempts.js';
-import { type CallOptions, linkSignals, signalOf } from '../connection/signals.js';
+import { type ClientContext, clientClosed } from '../connection/attempts.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
@@ -19,24 +20,34 @@ import {
   settingsOf,
   startOf,
 } from './group-options.js';
-import { Handling } from './handling.js';
-import { Membership } from './membership.js';
+import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
+import { Worker, type WorkerOptions } from './worker.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
 export interface RunOptions<Out = Event, In = EventInput> {
   /** The maximum number of concurrent handler calls. Default: 16. */
   readonly concurrency?: number | undefined;
-  /** Stops the consumer once the events being handled are settled. */
+  /** Stops the worker: it starts no more handlers and waits for the running ones. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * How long running handlers may continue after a stop. Their signals are then aborted, and their events are returned
+   * without using up an attempt. Default: the group's `ackTimeoutMs`, but at most 2 s once the client is closed.
+   */
+  readonly stopTimeoutMs?: number | undefined;
   /** Called when the handler throws; the event is redelivered. By default, the first failure emits a warning. */
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
 
-const checkRunOptions = optionsCheck<RunOptions>({ concurrency: 'any', onFailure: 'function', signal: 'signal' });
+const checkRunOptions = optionsCheck<RunOptions>({
+  concurrency: 'any',
+  stopTimeoutMs: 'any',
+  onFailure: 'function',
+  signal: 'signal',
+});
 
-const checkLoopOptions = optionsCheck<LoopOptions>({ prefetch: 'any', signal: 'signal' });
+const checkLoopOptions = optionsCheck<LoopOptions>({ prefetch: 'any', stopTimeoutMs: 'any', signal: 'signal' });
 
 const CONCURRENCY = 16;
 
@@ -72,7 +83,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return infoOf(await askInTurn(this.context, GROUP, 'getGroup', request, asking));
   }
 
-  /** Changes the given settings. Consumers rejoin automatically. */
+  /** Changes the given settings. Running jobs keep their events unless the filter or the order changes. */
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
     const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
@@ -121,7 +132,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * the handler completes. If it throws, the event is redelivered to any consumer after a backoff. A handler can also
    * settle the delivery itself.
    *
-   * Continues through leader changes, and resolves once `signal` is aborted and the handlers have finished. Rejects if
+   * Continues through leader changes, and resolves once `signal` is aborted and the worker has stopped. Rejects if
    * the group or stream is deleted (even if recreated), the group's settings differ, the client is closed or
    * `onFailure` throws.
    *
@@ -131,21 +142,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     checkRunOptions(options);
-    const { concurrency = CONCURRENCY, signal: ending, onFailure = warnOnce(this.name) } = options;
+    const { concurrency = CONCURRENCY, signal, stopTimeoutMs, onFailure = warnOnce(this.name) } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
-    const { signal, release } = linkSignals([this.context.closing, ending]);
-    const handling = new Handling({ form: this.form, handler, onFailure, signal });
-    try {
-      await this.create({ signal });
-      await this.follow(handling, concurrency, signal);
-      if (ending?.aborted !== true) throw clientClosed();
-    } catch (error) {
-      if (ending?.aborted !== true) throw error;
-    } finally {
-      release();
-      await handling.idle();
-    }
+    await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs });
   }
 
   /**
@@ -157,7 +157,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
     checkLoopOptions(options);
-    return deliveryLoop((handler, runOptions) => this.run(handler, runOptions), options);
+    return deliveryLoop((worker) => this.work(worker), options);
   }
 
   /** {@link deliveries} without options. */
@@ -165,50 +165,18 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return this.deliveries();
   }
 
-  /** A member at one leader after another, until `signal` ends it. */
-  private async follow(handling: Handling<Out, In>, concurrency: number, signal: AbortSignal): Promise<void> {
-    const attempts = new Attempts(this.context, { isRead: true, signal });
-    /** The nodes that have not answered. Where the leader is one of them, its events come by way of another. */
-    const silent = new Set<string>();
-    let isPassedOn = false;
-    let incarnation = '';
-    while (!signal.aborted) {
-      const membership = new Membership(this.context, attempts.address);
-      const end = (): Promise<void> => handling.idle().then(() => membership.leave());
-      signal.addEventListener('abort', end, { once: true });
-      try {
-        await membership.follow(
-          {
-            group: this.name,
-            leaderOnly: this.context.followLeader && !isPassedOn,
-            credit: concurrency,
-            incarnation,
-          },
-          attempts.overdueMs(),
-          (joined) => {
-            incarnation = joined;
-            silent.clear();
-            attempts.contact();
-            attempts.progress();
-          },
-          (delivered) => void handling.handle(delivered, membership),
-        );
-      } catch (error) {
-        if (handling.thrown !== undefined) throw handling.thrown.error;
-        if (signal.aborted) break;
-        const failure = toFlotillaError(error);
-        const { leader, code } = failure;
-        const asked = attempts.address;
-        if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
-        // This node passes on no more: the leader is tried again.
-        if (code === 'TOO_MANY_REQUESTS') silent.clear();
-        attempts.address = leader ?? asked;
-        await attempts.failed(failure, { isEndless: true });
-        isPassedOn = leader !== undefined && silent.has(leader);
-        if (leader !== undefined) attempts.address = isPassedOn ? asked : leader;
-      } finally {
-        signal.removeEventListener('abort', end);
-      }
+  private async work(options: WorkerOptions<Out, In>): Promise<void> {
+    const { context, name, form } = this;
+    const stopTimeoutMs =
+      options.stopTimeoutMs === undefined ? undefined : durationOf(options.stopTimeoutMs, 'stopTimeoutMs');
+    try {
+      await this.create({ signal: options.signal });
+      const running = new Worker({ context, name, form }, { ...options, stopTimeoutMs }).run();
+      context.workers?.add(running);
+      await running.finally(() => context.workers?.delete(running));
+      throw clientClosed();
+    } catch (error) {
+      if (options.signal?.aborted !== true) throw error;
     }
   }
 }
@@ -219,7 +187,7 @@ function warnOnce(group: string): (error: unknown) => void {
   return (error) => {
     if (hasWarned) return;
     hasWarned = true;
-    const detail = error instanceof Error ? error.stack : String(error);
+    const detail = error instanceof Error ? error.stack : inspect(error);
     const message = `a consumer in group ${group} failed to handle an event, which will be redelivered`;
     process.emitWarning(message, {
       type: 'FlotillaWarning',

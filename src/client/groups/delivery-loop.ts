@@ -1,22 +1,29 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { linkSignals } from '../connection/signals.js';
 import type { Delivery } from './delivery.js';
+import type { WorkerOptions } from './worker.js';
 
 export interface LoopOptions {
-  /** The number of additional events to buffer. Their acknowledgement timeout runs while they wait. Default: 1. */
+  /** The number of additional events to buffer. Waiting uses up neither their timeout nor an attempt. Default: 1. */
   readonly prefetch?: number | undefined;
   /** Ends the loop when it requests the next event. */
   readonly signal?: AbortSignal | undefined;
+  /** How long the current iteration may continue after a stop. It works as in `run()`. */
+  readonly stopTimeoutMs?: number | undefined;
 }
 
-type Run<Out, In> = (
-  handler: (delivery: Delivery<Out, In>) => Promise<void>,
-  options: { readonly concurrency: number; readonly signal: AbortSignal; readonly onFailure: () => void },
-) => Promise<void>;
+type Run<Out, In> = (options: WorkerOptions<Out, In>) => Promise<void>;
+
+/** A delivery that the loop is handling. */
+interface Turn<Out, In> {
+  readonly delivery: Delivery<Out, In>;
+  readonly done: () => void;
+  readonly failed: (reason: unknown) => void;
+}
 
 /**
- * The events of a member, one by one. To ask for the next one is to be done with the one before; to leave the loop is
- * not: `break`, `return` and `throw` look the same from here.
+ * Runs a worker with one slot, whose handler is the body of a loop. Requesting the next event completes the handler.
+ * Leaving the loop fails it, because `break`, `return` and `throw` look the same from here.
  */
 export function deliveryLoop<Out, In>(
   run: Run<Out, In>,
@@ -25,7 +32,7 @@ export function deliveryLoop<Out, In>(
   const stop = new AbortController();
   const loop = handOut(run, options, stop);
   const leave = loop.return.bind(loop);
-  // A generator that waits for an event hears of its end only behind that.
+  // A generator that is waiting for an event would handle `return` only after that event.
   return Object.assign(loop, {
     return: () => {
       stop.abort();
@@ -36,31 +43,35 @@ export function deliveryLoop<Out, In>(
 
 async function* handOut<Out, In>(
   run: Run<Out, In>,
-  { prefetch = 1, signal: ending }: LoopOptions,
+  { prefetch = 1, signal: ending, stopTimeoutMs }: LoopOptions,
   stop: AbortController,
 ): AsyncGenerator<Delivery<Out, In>, void, undefined> {
   if (!Number.isSafeInteger(prefetch) || prefetch < 0 || prefetch >= LIMITS.groupMemberEvents)
     throw invalidArgument(`prefetch: ${prefetch} is not a number from 0 to ${LIMITS.groupMemberEvents - 1}`);
   const { signal, release } = linkSignals([ending, stop.signal]);
-  const turns = new Turns<Out, In>();
-  signal.addEventListener('abort', () => turns.end());
-  const running = run((delivery) => turns.add(delivery), {
-    concurrency: 1 + prefetch,
-    signal,
-    // Whoever leaves the loop knows why.
-    onFailure: () => undefined,
-  }).finally(() => turns.end());
-  // It is awaited when the loop ends.
-  running.catch(() => undefined);
+  let hand: (turn: Turn<Out, In> | undefined) => void = () => undefined;
+  const nextTurn = (): Promise<Turn<Out, In> | undefined> =>
+    new Promise((resolve) => {
+      hand = resolve;
+    });
+  let next = nextTurn();
+  const handler = (delivery: Delivery<Out, In>): Promise<void> =>
+    new Promise((done, failed) => {
+      hand({ delivery, done, failed });
+      next = nextTurn();
+    });
+  const running = run({ handler, concurrency: 1, prefetch, signal, stopTimeoutMs, onFailure: () => undefined });
+  const end = (): void => hand(undefined);
+  void running.then(end, end);
   try {
-    for (let turn = await turns.next(); turn !== undefined; turn = await turns.next()) {
+    for (let turn = await next; turn !== undefined; turn = await next) {
       let isDone = false;
       try {
         yield turn.delivery;
         isDone = true;
       } finally {
         if (isDone) turn.done();
-        else turn.failed(new Error('the loop was left'));
+        else turn.failed(new Error('the loop ended before the event was acknowledged'));
       }
     }
   } finally {
@@ -68,48 +79,4 @@ async function* handOut<Out, In>(
     release();
     await running;
   }
-}
-
-/** An event that `run` has given to its handler, which the loop stands for. */
-interface Turn<Out, In> {
-  readonly delivery: Delivery<Out, In>;
-  readonly done: () => void;
-  readonly failed: (reason: unknown) => void;
-}
-
-/** Events that wait for the loop. */
-class Turns<Out, In> {
-  private readonly waiting: Turn<Out, In>[] = [];
-  private isOver = false;
-  private wake = (): void => undefined;
-
-  /** Settles as the loop leaves the event. */
-  add(delivery: Delivery<Out, In>): Promise<void> {
-    if (this.isOver) return giveBack(delivery);
-    return new Promise((done, failed) => {
-      this.waiting.push({ delivery, done, failed });
-      this.wake();
-    });
-  }
-
-  /** Undefined where no more come. */
-  async next(): Promise<Turn<Out, In> | undefined> {
-    while (this.waiting.length === 0 && !this.isOver)
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
-    return this.waiting.shift();
-  }
-
-  end(): void {
-    this.isOver = true;
-    for (const { delivery, done } of this.waiting.splice(0)) void giveBack(delivery).then(done);
-    this.wake();
-  }
-}
-
-/** Nobody has looked at it: another member may have it at once. */
-async function giveBack(delivery: Delivery<unknown, never>): Promise<void> {
-  // Where it is not with this member any more, it comes again anyway.
-  await delivery.retry({ afterMs: 1 }).catch(() => undefined);
 }

@@ -6,6 +6,7 @@ import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
+import { durationOf } from './numbers.js';
 
 /** Options for redelivering an event. */
 export interface RetryOptions extends CallOptions {
@@ -23,12 +24,15 @@ export interface Delivered {
   readonly event: Event;
 }
 
-/** How the answers for events get to the group. */
+export type Refusal = { readonly afterMs?: number; readonly error?: string } | { readonly parkedFor: string };
+
+/** Sends the answers for one delivery. */
 export interface Answers {
-  acknowledge(id: number): Promise<void>;
-  refuse(id: number, next: RetryOptions | { readonly parkedFor: string }): Promise<void>;
-  extend(id: number): Promise<void>;
-  respond(to: Delivered, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
+  readonly signal: AbortSignal;
+  acknowledge(): Promise<void>;
+  refuse(refusal: Refusal): Promise<void>;
+  extend(): Promise<void>;
+  respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
 }
 
 /**
@@ -41,15 +45,13 @@ export class Delivery<Out = Event, In = EventInput> {
   /** True if a settlement was sent and has not been rejected. */
   isSettled = false;
   private readonly answers: Answers;
-  private readonly id: number;
   private readonly source: Event;
   private readonly form: EventForm<Out, In>;
   private decoded: Out | undefined;
 
   /** @internal */
-  constructor(answers: Answers, { id, attempt, event }: Delivered, form: EventForm<Out, In>) {
+  constructor(answers: Answers, { attempt, event }: Delivered, form: EventForm<Out, In>) {
     this.answers = answers;
-    this.id = id;
     this.attempt = attempt;
     this.source = event;
     this.form = form;
@@ -61,9 +63,20 @@ export class Delivery<Out = Event, In = EventInput> {
     return this.decoded;
   }
 
-  /** Marks the event as processed, so it is not redelivered. */
+  /**
+   * Aborted when this consumer loses the event: at the acknowledgement timeout, on a disconnect, leader change or
+   * reset, or at the deadline of a stop. Another consumer may then be handling the event.
+   *
+   * @example
+   * await group.run(({ event, signal }) => fetch(url, { method: 'POST', body: event.data, signal }));
+   */
+  get signal(): AbortSignal {
+    return this.answers.signal;
+  }
+
+  /** Marks the event as processed, so it is not redelivered. Calling it again has no effect. */
   acknowledge(options?: CallOptions): Promise<void> {
-    return this.settle(() => this.answers.acknowledge(this.id), options);
+    return this.settle(() => this.answers.acknowledge(), options);
   }
 
   /**
@@ -73,19 +86,19 @@ export class Delivery<Out = Event, In = EventInput> {
    * await delivery.retry({ afterMs: 5000 });
    */
   retry(options: RetryOptions = {}): Promise<void> {
-    return this.settle(() => this.answers.refuse(this.id, options), options, checkRetryOptions);
+    return this.settle(() => this.answers.refuse(retryOf(options)), options, checkRetryOptions);
   }
 
   /** Stops delivering the event and stores a copy with the reason under `/$parked/GROUP`. */
   park(reason: string, options?: CallOptions): Promise<void> {
-    return this.settle(() => this.answers.refuse(this.id, { parkedFor: reason }), options);
+    return this.settle(() => this.answers.refuse({ parkedFor: String(reason) }), options);
   }
 
   /** Restarts the acknowledgement timeout. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
     requireUnstopped(signal);
-    await unlessStopped(this.answers.extend(this.id), signal, 'OUTCOME_UNKNOWN');
+    await unlessStopped(this.answers.extend(), signal, 'OUTCOME_UNKNOWN');
   }
 
   /**
@@ -96,13 +109,8 @@ export class Delivery<Out = Event, In = EventInput> {
    * await delivery.respond([{ namespace: '/invoices/7', data: { total: 42 } }]);
    */
   async respond(events: readonly In[], options?: AppendOptions): Promise<Receipt> {
-    const { id, attempt, source: event } = this;
     const inputs = this.form.encode(events);
-    return await this.settle(
-      () => this.answers.respond({ id, attempt, event }, inputs, options),
-      options,
-      checkAppendOptions,
-    );
+    return await this.settle(() => this.answers.respond(inputs, options), options, checkAppendOptions);
   }
 
   private async settle<Result>(
@@ -112,6 +120,7 @@ export class Delivery<Out = Event, In = EventInput> {
   ): Promise<Result> {
     const signal = options === undefined ? undefined : signalOf(options, check);
     requireUnstopped(signal);
+    if (this.isSettled) return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
     this.isSettled = true;
     try {
       return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
@@ -121,4 +130,11 @@ export class Delivery<Out = Event, In = EventInput> {
       throw error;
     }
   }
+}
+
+/** A computed delay may be fractional, or negative if its target time has passed. */
+function retryOf({ afterMs }: RetryOptions): Refusal {
+  if (afterMs === undefined) return {};
+  const delayMs = Number.isFinite(afterMs) ? Math.max(0, afterMs) : afterMs;
+  return { afterMs: Math.max(1, durationOf(delayMs, 'afterMs', Number.MAX_SAFE_INTEGER)) };
 }

@@ -18,6 +18,14 @@ export interface GroupInfo extends FilterInfo {
   readonly generation: number;
   /** The number of events after the group's position, matching or not, plus parked events being replayed. */
   readonly lag: number;
+  /** The number of matching events that are not yet settled. Use it to scale workers. */
+  readonly backlog: number;
+  /** The age of the oldest event in the backlog, or 0. */
+  readonly backlogAgeMs: number;
+  /** False if `backlog` is only a lower bound, because the leader is still counting or runs an earlier release. */
+  readonly backlogComplete: boolean;
+  /** The counter of the last event that `backlog` covers. */
+  readonly backlogCountedThrough: number;
   /** The number of delivered events that are not yet settled. */
   readonly inFlight: number;
   readonly members: readonly GroupMember[];

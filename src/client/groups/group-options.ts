@@ -5,6 +5,7 @@ import { wordOf } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { timeOf } from '../read/bounds.js';
 import { FILTER_KINDS, type FilterOptions, filterOf } from '../read/filter-options.js';
+import { durationOf, wholeNumberOf } from './numbers.js';
 
 /**
  * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
@@ -26,7 +27,7 @@ export interface GroupOptions extends FilterOptions {
   readonly order?: 'namespace' | 'all' | 'none' | undefined;
   /** The start position of a new consumer group. Default: `beginning`. */
   readonly start?: GroupStart | undefined;
-  /** An event that is not settled within this time is redelivered. Default: 30 s. */
+  /** An event is redelivered if it is not settled within this time after its handler starts. Default: 30 s. */
   readonly ackTimeoutMs?: number | undefined;
   /** An event is parked after this many failed deliveries. Default: 20. */
   readonly maxDeliveries?: number | undefined;
@@ -48,7 +49,10 @@ export const DELIVERY_KINDS = {
 const SETTINGS = { ...DELIVERY_KINDS, ackTimeoutMs: 'any', maxInFlight: 'any', maxInFlightPerMember: 'any' } as const;
 
 /** Keys of `info()` that are not settings. */
-export const PROGRESS_KEYS = 'name generation members lag inFlight acknowledged parked skipped redelivered'.split(' ');
+export const PROGRESS_KEYS = [
+  ...'name generation members lag inFlight acknowledged parked skipped redelivered'.split(' '),
+  ...'backlog backlogAgeMs backlogComplete backlogCountedThrough'.split(' '),
+];
 
 export const checkGroupOptions = optionsCheck<GroupOptions>({ ...SETTINGS, start: 'any' }, { echoed: PROGRESS_KEYS });
 
@@ -69,7 +73,12 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? filterOf(options) : undefined,
     order: order === undefined ? 0 : ORDERS.indexOf(order) + 1,
-    ...{ ackTimeoutMs, maxDeliveries, backoffMs, backoffMaxMs, maxInFlight, maxInFlightPerMember },
+    ackTimeoutMs: durationOf(ackTimeoutMs, 'ackTimeoutMs'),
+    maxDeliveries: wholeNumberOf(maxDeliveries, 'maxDeliveries'),
+    backoffMs: durationOf(backoffMs, 'backoffMs'),
+    backoffMaxMs: durationOf(backoffMaxMs, 'backoffMaxMs'),
+    maxInFlight: wholeNumberOf(maxInFlight, 'maxInFlight'),
+    maxInFlightPerMember: wholeNumberOf(maxInFlightPerMember, 'maxInFlightPerMember'),
   };
 }
 

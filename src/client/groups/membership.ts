@@ -1,134 +1,168 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { connected } from '../connection/connected.js';
-import { KEEPALIVE } from '../connection/connection-pool.js';
 import { keepLearning } from '../connection/member-discovery.js';
 import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { Receipt } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
-import type { Answers, Delivered, RetryOptions } from './delivery.js';
+import type { Delivered, Refusal } from './delivery.js';
+import { type GroupInfo, infoOf } from './group-info.js';
+import { NodeWatch } from './node-watch.js';
 
-interface Waiting {
-  resolve(receipt: proto.Receipt | undefined): void;
-  reject(error: FlotillaError): void;
+export interface MembershipEvents {
+  joined(incarnation: string, order: GroupInfo['order']): void;
+  delivered(deliveries: readonly Delivered[]): void;
+  expired(ids: readonly number[]): void;
+  /** All leases have ended. */
+  closed(reason: FlotillaError): void;
 }
 
-/** One connection of a member to the leader of its stream. */
-export class Membership implements Answers {
+/** The answers of a request that failed, by delivery id. */
+export type Failures = ReadonlyMap<number, FlotillaError>;
+
+/** Answers that are collected during one turn of the event loop, in the order in which they are sent. */
+const VERBS = ['hold', 'extend', 'done', 'release'] as const;
+type Verb = (typeof VERBS)[number];
+
+interface Batch {
+  readonly ids: number[];
+  readonly result: Promise<Failures>;
+  readonly resolve: (failures: Promise<Failures>) => void;
+}
+
+interface Outcome {
+  readonly receipt?: proto.Receipt | undefined;
+  readonly failure?: FlotillaError;
+  /** If not empty, the failure applies only to these. */
+  readonly expiredIds?: readonly number[];
+}
+
+const NO_FAILURES: Failures = new Map();
+
+/** One session of a consumer with the leader of its stream. */
+export class Membership {
+  /** False if the session involves a node of release ad8c9e0, which has no `hold`, `release` or `cancelCredit`. */
+  tracksLeases = false;
+  ackTimeoutMs = 0;
   private readonly context: ClientContext;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
   private readonly call: ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
-  private readonly waiting = new Map<string, Waiting>();
-  /** Of this turn of the event loop: they travel together. */
-  private acknowledged: number[] = [];
+  private readonly requests = new Map<string, (outcome: Outcome) => void>();
+  private readonly batches = new Map<Verb, Batch>();
+  private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
+  private watch: NodeWatch | undefined;
+  /** The credit that the leader has not used yet, and the credit that the worker wants it to have. */
   private credit = 0;
-  private sending: Promise<void> | undefined;
+  private wanted = 0;
+  private creditCancelled: Promise<unknown> | undefined;
+  private isFlushPlanned = false;
   private lastRequest = 0;
-  private isClosed = false;
 
   constructor(context: ClientContext, address: string) {
     this.context = context;
-    this.client = new RpcClient(proto.GroupServiceDefinition, address, { ...KEEPALIVE, cluster: context.cluster });
+    // NodeWatch replaces the pings of grpc-js, which would time out while a handler blocks the process.
+    this.client = new RpcClient(proto.GroupServiceDefinition, address, {
+      keepaliveTimeMs: -1,
+      cluster: context.cluster,
+    });
     this.call = this.client.duplex('consume');
   }
 
-  /** Joins, and hands out what comes until the connection ends. Rejects with why. */
+  get wasBlocked(): boolean {
+    return this.watch?.wasBlocked ?? false;
+  }
+
+  /** Joins and reports events until the session ends. Resolves with the reason. */
   async follow(
-    { credit, ...join }: Omit<proto.JoinGroup, 'stream' | 'packed'> & { readonly credit: number },
+    join: Pick<proto.JoinGroup, 'group' | 'leaderOnly' | 'incarnation'>,
     timeoutMs: number,
-    onJoined: (incarnation: string) => void,
-    onDelivery: (delivered: Delivered) => void,
-  ): Promise<void> {
-    keepLearning(this.context, this.client, this.call);
+    events: MembershipEvents,
+  ): Promise<FlotillaError> {
+    const { context, client: connection, call } = this;
+    keepLearning(context, connection, call);
+    let reason = new FlotillaError('UNREACHABLE', `${connection.address} ended the consumer session`);
     try {
-      await connected(this.client, this.call, timeoutMs);
-      const value = { stream: this.context.stream, packed: true, ...join };
-      void this.call.send({ request: { $case: 'join', value }, credit });
-      await this.call.receive(({ response, incarnation }) => {
-        if (response?.$case === 'joined') {
-          this.context.incarnation.meet(incarnation);
-          onJoined(incarnation);
-        } else if (response?.$case === 'settled') this.settled(response.value);
-        else for (const delivered of deliveredBy(response)) onDelivery(delivered);
-      });
-      throw new FlotillaError('UNREACHABLE', `${this.client.address} ended the consumer session`);
+      await connected(connection, call, timeoutMs);
+      this.watch = new NodeWatch({ context, connection, probe: () => this.probe(), onLost: (why) => call.cancel(why) });
+      const value = { stream: context.stream, packed: true, tracksLeases: true, ...join };
+      void call.send({ request: { $case: 'join', value }, credit: 0 });
+      await call.receive((message) => void this.receive(message, events));
     } catch (error) {
-      const reason = toFlotillaError(error);
-      this.close(reason);
-      throw reason;
+      reason = toFlotillaError(error);
+    }
+    this.close(reason);
+    events.closed(reason);
+    return reason;
+  }
+
+  /** The worker can take this many more events. */
+  want(count: number): void {
+    this.wanted = count;
+    if (count > this.credit) this.planFlush();
+  }
+
+  /** Asks for no more events. */
+  cancelCredit(): void {
+    if (this.state !== 'joined') return;
+    this.state = 'stopping';
+    if (this.tracksLeases) this.creditCancelled = this.request({ answers: [], cancelCredit: true });
+  }
+
+  /** Ends the session after its last answers are confirmed, or after a timeout. */
+  async leave(): Promise<void> {
+    const cancel = (): void => this.call.cancel(new FlotillaError('CANCELLED', 'the consumer was stopped'));
+    if (this.state !== 'stopping') return cancel();
+    const timer = setTimeout(cancel, LIMITS.workerLeaveMs);
+    // Deliveries that were on their way have arrived and have been released by then.
+    await this.creditCancelled;
+    this.flush();
+    if (this.state === 'stopping') {
+      this.state = 'leaving';
+      this.call.end();
+    }
+    await this.call.ended;
+    clearTimeout(timer);
+  }
+
+  /** Answers of one kind and one turn of the event loop share a request and its promise. Never rejects. */
+  answer(verb: Verb, id: number): Promise<Failures> {
+    let batch = this.batches.get(verb);
+    if (batch === undefined) {
+      let resolve: Batch['resolve'] = () => undefined;
+      const result = new Promise<Failures>((settle) => {
+        resolve = settle;
+      });
+      batch = { ids: [], result, resolve };
+      this.batches.set(verb, batch);
+      this.planFlush();
+    }
+    batch.ids.push(id);
+    return batch.result;
+  }
+
+  async refuse(id: number, refusal: Refusal): Promise<void> {
+    if ('parkedFor' in refusal) await this.ask(answersFor([id], { $case: 'park', value: refusal.parkedFor }));
+    else {
+      // In the protocol, 0 selects the group's backoff.
+      const { afterMs = 0, error = '' } = refusal;
+      await this.ask(answersFor([id], { $case: 'retry', value: { afterMs, error: this.tracksLeases ? error : '' } }));
     }
   }
 
-  /** One event more is welcome. */
-  welcome(): void {
-    this.credit++;
-    void this.send();
-  }
-
-  leave(): void {
-    this.close(new FlotillaError('CANCELLED', 'the consumer was stopped'));
-  }
-
-  /** What has no answer comes again, or is done: who knows. */
-  private close(reason: FlotillaError): void {
-    this.isClosed = true;
-    for (const { reject } of this.waiting.values())
-      reject(
-        new FlotillaError(
-          'OUTCOME_UNKNOWN',
-          'the acknowledgement may not have been recorded, so the event may be redelivered',
-          {
-            cause: reason,
-          },
-        ),
-      );
-    this.waiting.clear();
-    this.call.cancel();
-    this.client.close();
-  }
-
-  /** Those of one turn of the event loop get the same promise. */
-  acknowledge(id: number): Promise<void> {
-    this.acknowledged.push(id);
-    return this.send();
-  }
-
-  /** Resolves when what this turn of the event loop has acknowledged is confirmed. */
-  private send(): Promise<void> {
-    this.sending ??= new Promise((resolve) => setImmediate(resolve)).then(async () => {
-      this.sending = undefined;
-      const answers = doneWith(this.acknowledged.splice(0));
-      if (answers.length > 0) await this.ask(answers);
-      // An answer that went out meanwhile may have taken it along.
-      else if (this.credit > 0) void this.call.send({ request: undefined, credit: this.takeCredit() });
-    });
-    return this.sending;
-  }
-
-  private takeCredit(): number {
-    const { credit } = this;
-    this.credit = 0;
-    return credit;
-  }
-
-  async refuse(id: number, next: RetryOptions | { readonly parkedFor: string }): Promise<void> {
-    await this.ask([{ deliveryId: id, more: 0, outcome: outcomeOf(next) }]);
-  }
-
   async extend(id: number): Promise<void> {
-    await this.ask([{ deliveryId: id, more: 0, outcome: { $case: 'extend', value: true } }]);
+    await this.ask(answersFor([id], { $case: 'extend', value: true }));
   }
 
   async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
     checkCallSize(events);
     const { body, count, checksum } = packBody(events);
-    const receipt = await this.askInTime(doneWith([id]), {
+    const receipt = await this.askInTime(answersFor([id], { $case: 'done', value: true }), {
       stream: this.context.stream,
       events: [],
       packed: { body, count, checksum },
@@ -140,7 +174,7 @@ export class Membership implements Answers {
     return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
   }
 
-  /** Waits as long as the node asks for where the caller is over a rate limit, and there is time. */
+  /** Waits out a rate limit, within the client's timeout. */
   private async askInTime(answers: proto.Answer[], append: proto.AppendRequest): Promise<proto.Receipt | undefined> {
     const untilMs = performance.now() + this.context.timeoutMs;
     for (;;) {
@@ -154,33 +188,117 @@ export class Membership implements Answers {
     }
   }
 
-  private ask(answers: proto.Answer[], append?: proto.AppendRequest): Promise<proto.Receipt | undefined> {
-    const requestId = String(++this.lastRequest);
-    return new Promise((resolve, reject) => {
-      if (this.isClosed) {
-        reject(
-          new FlotillaError(
-            'DELIVERY_EXPIRED',
-            'the connection to the consumer group was lost; the event will be redelivered',
-          ),
-        );
-        return;
-      }
-      this.waiting.set(requestId, { resolve, reject });
-      const value = { requestId, answers, append };
+  private async ask(answers: proto.Answer[], append?: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+    const { receipt, failure } = await this.request({ answers, append });
+    if (failure !== undefined) throw failure;
+    return receipt;
+  }
+
+  private receive({ response, incarnation, tracksLeases }: proto.ConsumeResponse, events: MembershipEvents): void {
+    this.watch?.heard();
+    if (response?.$case === 'joined') {
+      const { order, ackTimeoutMs } = infoOf({ group: response.value });
+      this.context.incarnation.meet(incarnation);
+      this.state = 'joined';
+      this.tracksLeases = tracksLeases;
+      this.ackTimeoutMs = ackTimeoutMs;
+      events.joined(incarnation, order);
+    } else if (response?.$case === 'settled') this.settled(response.value);
+    else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
+    else if (response?.$case === 'expired') {
+      events.expired(response.value.deliveryIds);
+      // The leader sends nothing more until it hears from this consumer.
+      this.probe();
+    } else {
+      const deliveries = deliveredBy(response);
+      this.credit -= deliveries.length;
+      this.wanted -= deliveries.length;
+      events.delivered(deliveries);
+    }
+  }
+
+  private settled({ requestId, outcome, expiredIds }: proto.Settled): void {
+    const resolve = this.requests.get(requestId);
+    this.requests.delete(requestId);
+    if (outcome?.$case === 'failure') resolve?.({ failure: failureFromProto(outcome.value), expiredIds });
+    else resolve?.({ receipt: outcome?.value });
+  }
+
+  private probe(): void {
+    void this.request({ answers: [] });
+  }
+
+  private planFlush(): void {
+    if (this.isFlushPlanned) return;
+    this.isFlushPlanned = true;
+    setImmediate(() => this.flush());
+  }
+
+  private flush(): void {
+    this.isFlushPlanned = false;
+    for (const verb of VERBS) {
+      const batch = this.batches.get(verb);
+      batch?.resolve(this.sendBatch(verb, batch.ids));
+    }
+    this.batches.clear();
+    const credit = this.takeCredit();
+    if (credit > 0) void this.call.send({ request: undefined, credit });
+  }
+
+  private async sendBatch(verb: Verb, ids: readonly number[]): Promise<Failures> {
+    // An old node would redeliver a returned event to this consumer, and charge it again when the session ends.
+    if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') return NO_FAILURES;
+    const { failure, expiredIds = [] } = await this.request({ answers: answersFor(ids, this.outcomeOf(verb)) });
+    if (failure === undefined) return NO_FAILURES;
+    if (this.tracksLeases || ids.length === 1 || failure.code !== 'DELIVERY_EXPIRED')
+      return new Map(
+        expiredIds.length > 0 ? expiredIds.map((id) => [id, leaseExpired()]) : ids.map((id) => [id, failure]),
+      );
+    // An old node rejects the whole request if one lease has expired.
+    const each = await Promise.all(ids.map((id) => this.sendBatch(verb, [id])));
+    return new Map(each.flatMap((failures) => [...failures]));
+  }
+
+  private outcomeOf(verb: Verb): proto.Answer['outcome'] {
+    if (this.tracksLeases || verb === 'done') return { $case: verb, value: true };
+    return verb === 'release' ? { $case: 'retry', value: { afterMs: 1, error: '' } } : { $case: 'extend', value: true };
+  }
+
+  private takeCredit(): number {
+    const credit = this.state === 'joined' ? Math.max(0, this.wanted - this.credit) : 0;
+    this.credit += credit;
+    return credit;
+  }
+
+  /** Never rejects. */
+  private request({ answers = [], append, cancelCredit = false }: Partial<proto.Settlement>): Promise<Outcome> {
+    if (this.state !== 'joined' && this.state !== 'stopping') return Promise.resolve({ failure: connectionLost() });
+    const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
+    return new Promise((resolve) => {
+      this.requests.set(value.requestId, resolve);
       void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
     });
   }
 
-  private settled({ requestId, outcome }: proto.Settled): void {
-    const waiting = this.waiting.get(requestId);
-    this.waiting.delete(requestId);
-    if (outcome?.$case !== 'failure') {
-      waiting?.resolve(outcome?.value);
-      return;
-    }
-    waiting?.reject(failureFromProto(outcome.value));
+  private close(cause: FlotillaError): void {
+    this.state = 'closed';
+    this.watch?.stop();
+    const message = 'the acknowledgement may not have been recorded, so the event may be redelivered';
+    for (const resolve of this.requests.values())
+      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', message, { cause }) });
+    this.requests.clear();
+    this.call.cancel();
+    this.client.close();
   }
+}
+
+export function leaseExpired(): FlotillaError {
+  return new FlotillaError('DELIVERY_EXPIRED', 'this consumer no longer holds the event, which will be redelivered');
+}
+
+export function connectionLost(cause?: FlotillaError): FlotillaError {
+  const message = 'the connection to the consumer group was lost; the event will be redelivered';
+  return new FlotillaError('DELIVERY_EXPIRED', message, { cause });
 }
 
 function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
@@ -194,19 +312,13 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
   );
 }
 
-/** One answer for all deliveries whose numbers follow one another. */
-function doneWith(ids: readonly number[]): proto.Answer[] {
+/** Consecutive deliveries share one answer. Duplicates are left out. */
+function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
   const answers: proto.Answer[] = [];
   for (const deliveryId of ids.toSorted((left, right) => left - right)) {
     const last = answers.at(-1);
-    if (last !== undefined && deliveryId === last.deliveryId + last.more + 1) last.more++;
-    else answers.push({ deliveryId, more: 0, outcome: { $case: 'done', value: true } });
+    if (last !== undefined && deliveryId <= last.deliveryId + last.more + 1) last.more = deliveryId - last.deliveryId;
+    else answers.push({ deliveryId, more: 0, outcome });
   }
   return answers;
-}
-
-function outcomeOf(next: RetryOptions | { readonly parkedFor: string }): proto.Answer['outcome'] {
-  if ('parkedFor' in next) return { $case: 'park', value: next.parkedFor };
-  // On the wire 0 is the group's back-off.
-  return { $case: 'retry', value: { afterMs: next.afterMs === undefined ? 0 : Math.max(1, next.afterMs) } };
 }

@@ -34,6 +34,7 @@ export const NOTHING = object({});
 
 const FAILURE = { status: COUNT, code: text('see docs/reference/errors.md'), detail: TEXT };
 const HINTS = {
+  expired: listOf(count('delivery id that expired; the other answers were applied')),
   leader: text('gRPC address of the leader (HOST:PORT)'),
   retryAfterMs: count('time to wait before the rate limit allows a retry'),
 };
@@ -101,7 +102,11 @@ export const CHANNELS = page('channels', CHANNEL);
 
 const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
 const PROGRESS = {
-  lag: count('number of unsettled events'),
+  lag: count('events after the position, matching or not'),
+  backlog: count('matching events that are not yet settled'),
+  backlogAgeMs: count('age of the oldest event in the backlog'),
+  backlogComplete: { ...FLAG, description: 'false while the backlog is still being counted' },
+  backlogCountedThrough: count('counter of the last event that the backlog covers'),
   acknowledged: COUNT,
   redelivered: COUNT,
   parked: count('number of parked events'),

@@ -1,13 +1,14 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { GROUP_ORDERS } from '../../machine/stream/index.js';
-import type { GroupInfo, GroupStart, Service } from '../../service/index.js';
-import type { Delivery, ParkedEvent, Settlement } from '../../stream/index.js';
+import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
+import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
 import * as answers from '../openapi/answer-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
+import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
 import { listAnswer, nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
 
@@ -66,31 +67,6 @@ const PULL = {
       maximum: LIMITS.httpPullMs,
       description: 'time to wait for the first event (default: 0)',
     },
-  },
-} as const satisfies Schema;
-
-const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
-export const ANSWERS = {
-  type: 'object',
-  properties: {
-    acknowledge: { type: 'array', items: DELIVERY_ID },
-    retry: {
-      type: 'array',
-      items: {
-        type: 'object',
-        properties: { deliveryId: DELIVERY_ID, afterMs: { type: 'integer', minimum: 0 } },
-        required: ['deliveryId'],
-      },
-    },
-    park: {
-      type: 'array',
-      items: {
-        type: 'object',
-        properties: { deliveryId: DELIVERY_ID, reason: { type: 'string' } },
-        required: ['deliveryId', 'reason'],
-      },
-    },
-    extend: { type: 'array', items: DELIVERY_ID },
   },
 } as const satisfies Schema;
 
@@ -281,7 +257,7 @@ function memberRoutes(groups: Service['groups']): Route[] {
       {
         call: 'GroupService/Consume',
         id: 'acknowledge',
-        summary: 'Acknowledge, retry, park or extend deliveries',
+        summary: 'Acknowledge, retry, park, release or extend deliveries',
         body: { [JSON_TYPE]: ANSWERS },
       },
       async ({ caller, names, body }) => {
@@ -293,23 +269,6 @@ function memberRoutes(groups: Service['groups']): Route[] {
 }
 
 const PULLED_EVENTS = 100;
-
-export function deliveryToJson({ id, attempt, event }: Delivery): Record<string, unknown> {
-  return { deliveryId: id, attempt, event: eventToJson(event) };
-}
-
-export function settlementOf({
-  acknowledge: acknowledged = [],
-  retry = [],
-  park = [],
-  extend: extended = [],
-}: ValueOf<typeof ANSWERS>): Omit<Settlement, 'batch'> {
-  const refused = [
-    ...retry.map(({ deliveryId: id, afterMs: retryMs }) => ({ id, retryMs })),
-    ...park.map(({ deliveryId: id, reason: parkedFor }) => ({ id, parkedFor })),
-  ];
-  return { acknowledged, refused, extended };
-}
 
 function parkedRoutes(groups: Service['groups']): Route[] {
   return [
@@ -381,8 +340,9 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
   return fromNow ? 'end' : 'beginning';
 }
 
-function groupToJson({ position: _, ...group }: GroupInfo): Record<string, unknown> {
-  return group;
+function groupToJson(info: GroupInfo): Record<string, unknown> {
+  const { position: _, ...group } = info;
+  return { ...group, ...backlogOf(info) };
 }
 
 function parkedToJson({ event, copyId, parkedMs, ...parked }: ParkedEvent): Record<string, unknown> {

@@ -1,6 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
 import type { Service, WebhookInfo } from '../../service/index.js';
+import { backlogOf } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/answer-schemas.js';
 import type { Schema } from '../openapi/schema.js';
@@ -194,6 +195,7 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unkno
   return {
     ...{ name, url, pausedFor, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
+    ...backlogOf(info),
   };
 }
 

@@ -1,4 +1,5 @@
 import { ERRORS, type ErrorCode, FlotillaError } from '../../base/index.js';
+import { ExpiredDeliveries } from '../../stream/index.js';
 
 /** What a caller is told of a failure, as RFC 9457 names it. */
 export interface Problem extends Readonly<Record<string, unknown>> {
@@ -11,8 +12,10 @@ export interface Problem extends Readonly<Record<string, unknown>> {
   readonly retryAfterMs?: number | undefined;
 }
 
-export function problemOf({ code, message, leader, retryAfterMs }: FlotillaError): Problem {
-  return { status: ERRORS[code].http, code, detail: inJsonTerms(message), leader, retryAfterMs };
+export function problemOf(error: FlotillaError): Problem {
+  const { code, message, leader, retryAfterMs } = error;
+  const expired = error instanceof ExpiredDeliveries && { expired: error.ids };
+  return { status: ERRORS[code].http, code, detail: inJsonTerms(message), leader, retryAfterMs, ...expired };
 }
 
 /** Whether a caller is to hear of it; anything else is a defect of the node's own. */

@@ -57,6 +57,7 @@ export class JsonSocket {
   private readonly left = new AbortController();
   private readonly messages: ResponseSender<string>;
   private lastHeardMs = performance.now();
+  private silenceMs: number = LIMITS.httpIdleMs;
 
   constructor(socket: WebSocket, unsent: UnsentResponses) {
     this.socket = socket;
@@ -87,9 +88,14 @@ export class JsonSocket {
     });
   }
 
+  /** Keeps the connection open even if the caller answers no pings for this long. */
+  allowSilence(ms: number): void {
+    this.silenceMs = Math.max(this.silenceMs, LIMITS.httpHeartbeatMs + ms);
+  }
+
   /** Ends one on which nothing moves. */
   private beat(): void {
-    if (performance.now() - this.lastHeardMs > LIMITS.httpIdleMs) this.socket.terminate();
+    if (performance.now() - this.lastHeardMs > this.silenceMs) this.socket.terminate();
     else if (this.socket.bufferedAmount === 0) this.socket.ping();
   }
 

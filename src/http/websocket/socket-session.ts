@@ -4,7 +4,7 @@ import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../w
 import { contentOf, receiptToJson } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
-import { ANSWERS, settlementOf } from '../routes/group-routes.js';
+import { ANSWERS, settlementOf } from '../routes/deliveries.js';
 import { isRefusal } from '../server/problem.js';
 import type { JsonSocket } from './json-socket.js';
 import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
@@ -28,7 +28,7 @@ const MESSAGES = {
   },
   ack: {
     type: 'object',
-    properties: { ...ANSWERS.properties, op: TEXT, id: TEXT, ref: TEXT, count: COUNT },
+    properties: { stop: { type: 'boolean' }, ...ANSWERS.properties, op: TEXT, id: TEXT, ref: TEXT, count: COUNT },
     required: ['id'],
   },
 } as const satisfies Record<string, Schema>;
@@ -116,8 +116,8 @@ export class SocketSession {
       case 'publish':
         return await this.publish(check(op), text);
       case 'ack': {
-        const { id, ref = '', count = 0, ...answers } = check(op);
-        await this.find(id).of.answer({ ref, count, ...settlementOf(answers) });
+        const { id, ref = '', count = 0, stop = false, ...answers } = check(op);
+        await this.find(id).of.answer({ ref, count, cancelsCredit: stop, ...settlementOf(answers) });
         return;
       }
       default:

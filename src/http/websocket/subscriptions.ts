@@ -5,7 +5,7 @@ import type { Settlement } from '../../stream/index.js';
 import { eventToJson, nonDurableToJson } from '../../wire/index.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
-import { deliveryToJson } from '../routes/group-routes.js';
+import { deliveryToJson } from '../routes/deliveries.js';
 import type { JsonSocket } from './json-socket.js';
 
 /** What a caller says of the events that it has. */
@@ -114,6 +114,7 @@ export class GroupSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
   private readonly member: { readonly stream: string; readonly group: string; readonly address: string };
   private say: (request: MemberRequest) => unknown = () => undefined;
+  private isStopping = false;
 
   constructor(options: SubscriptionOptions, member: GroupSubscription['member']) {
     this.options = options;
@@ -137,17 +138,30 @@ export class GroupSubscription implements Subscription {
     });
   }
 
-  answer({ count, ref: requestId, acknowledged, refused, extended }: Answers): unknown {
+  answer({ count, ref: requestId, acknowledged, refused, extended, cancelsCredit = false }: Answers): unknown {
     const credit = acknowledged.length + refused.length;
-    if (count > 0 || credit + extended.length === 0)
-      throw invalidArgument('acknowledge: specify at least one of acknowledge, retry, park or extend');
-    return this.say({ settlement: { requestId, acknowledged, refused, extended, batch: undefined }, credit });
+    this.isStopping ||= cancelsCredit;
+    if (count > 0 || (credit + extended.length === 0 && !cancelsCredit))
+      throw invalidArgument('acknowledge: specify at least one of acknowledge, retry, park, release or extend');
+    const settlement = {
+      requestId,
+      acknowledged,
+      refused,
+      extended,
+      batch: undefined,
+      ...(cancelsCredit && { cancelsCredit }),
+    };
+    return this.say({ settlement, credit: this.isStopping ? 0 : credit });
   }
 
   private hear(answer: MemberAnswer): Promise<void> | undefined {
     const { id, socket } = this.options;
     switch (answer.kind) {
+      case 'expired':
+      case 'changed':
+        return undefined;
       case 'joined':
+        socket.allowSilence(answer.group.settings.ackTimeoutMs);
         return socket.send({ op: 'subscribed', id });
       case 'deliveries':
         return socket.send({ op: 'deliveries', id, deliveries: answer.deliveries.map(deliveryToJson) });

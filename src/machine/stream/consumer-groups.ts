@@ -29,9 +29,13 @@ export type CounterRange = readonly [first: number, last: number];
 
 /**
  * An event of which attempts have failed: its counter, how many, when the next may begin (UTC milliseconds, by the
- * clock of the leader then), and how long that pause is.
+ * clock of the leader then), and how long that pause is. If the event was lost with its consumer, `retryMs` is 0, and
+ * the last field limits the number of events that its next consumer may hold.
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
+
+/** A namespace's events from this counter on are unsettled, regardless of the group's position and settled ranges. */
+export type NamespaceCursor = readonly [namespace: string, next: number];
 
 /** How far a consumer group has come on its stream, the same on every node. */
 export interface ConsumerGroup extends WebhookState {
@@ -43,6 +47,10 @@ export interface ConsumerGroup extends WebhookState {
   readonly position: number;
   /** … and so are these, ascending and apart from each other. */
   readonly settled: readonly CounterRange[];
+  /** Namespaces that have fallen behind the position. Requires version 4. */
+  readonly deferred?: readonly NamespaceCursor[];
+  /** Nothing is delivered, but consumers keep their leases. Requires version 4. */
+  readonly isPaused?: boolean;
   readonly failed: readonly FailedEvent[];
   readonly acknowledged: number;
   /** Events that are parked now: there is a copy of each, and … */
@@ -89,6 +97,8 @@ export interface GroupProgress {
   readonly skipped: number;
   /** Of the copies whose events came again: those that are settled. */
   readonly replayed?: readonly CounterRange[];
+  /** Applied in order: each adds or advances a cursor, or deletes it if its counter is 0. */
+  readonly deferred?: readonly NamespaceCursor[];
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];
 }
@@ -109,6 +119,7 @@ export type GroupChange =
       readonly name: string;
       readonly settings?: GroupSettings;
       readonly webhook?: Partial<Webhook>;
+      readonly isPaused?: boolean;
     }
   | { readonly action: 'reset'; readonly name: string; readonly position: number }
   | { readonly action: 'delete'; readonly name: string };
@@ -213,9 +224,9 @@ export class ConsumerGroups {
     } else if (group === undefined) {
       // It was deleted by another client meanwhile.
     } else if (change.action === 'set') {
-      this.groups.set(key, { ...group, ...changed(group, change) });
+      this.groups.set(key, { ...withPause(group, change.isPaused), ...changed(group, change) });
     } else if (change.action === 'reset') {
-      this.groups.set(key, { ...group, ...this.begunAt(change.position) });
+      this.groups.set(key, { ...withCursors(group, []), ...this.begunAt(change.position) });
     } else {
       this.groups.delete(key);
       this.webhookKeys.delete(key);
@@ -234,12 +245,17 @@ export class ConsumerGroups {
     const reached = whole?.[1] ?? 0;
     const parked = parkedAfter(group, progress);
     const failed = new Map([...group.failed, ...progress.failed].map((event) => [event[0], event]));
+    const moved = progress.deferred === undefined ? group : withCursors(group, movedCursors(group, progress.deferred));
+    const cursors = new Set(failed.size === 0 ? [] : moved.deferred?.map(([, next]) => next));
     this.groups.set(groupKey(name), {
-      ...group,
+      ...moved,
       position: reached,
       settled,
       failed: [...failed.values()]
-        .filter(([counter]) => (counter > reached && !isIn(settled, counter)) || isIn(parked.replays, counter))
+        .filter(
+          ([counter]) =>
+            (counter > reached && !isIn(settled, counter)) || isIn(parked.replays, counter) || cursors.has(counter),
+        )
         .sort(([left], [right]) => left - right),
       acknowledged: group.acknowledged + progress.acknowledged,
       ...parked,
@@ -274,6 +290,23 @@ function changed(
   return { settings, webhook: { ...group.webhook, ...webhook }, ...(webhook.pausedFor === '' && { failed: [] }) };
 }
 
+function withPause({ isPaused: before, ...group }: ConsumerGroup, isPaused = before): ConsumerGroup {
+  return isPaused === true ? { ...group, isPaused } : group;
+}
+
+function withCursors({ deferred: _, ...group }: ConsumerGroup, deferred: readonly NamespaceCursor[]): ConsumerGroup {
+  return deferred.length === 0 ? group : { ...group, deferred };
+}
+
+function movedCursors({ deferred }: ConsumerGroup, moves: readonly NamespaceCursor[]): NamespaceCursor[] {
+  const cursors = new Map(deferred);
+  for (const [namespace, next] of moves) {
+    if (next === 0) cursors.delete(namespace);
+    else cursors.set(namespace, Math.max(next, cursors.get(namespace) ?? 0));
+  }
+  return [...cursors];
+}
+
 type Begun = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
 
 function parkedAfter(
@@ -294,9 +327,14 @@ function parkedAfter(
 
 const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };
 
-/** Events that are to come: all behind the group's position, whether they concern it or not, and replayed ones. */
-export function lagOf({ position, replaying }: ConsumerGroup, nextCounter: Counter): number {
-  return nextCounter - 1 - position + replaying;
+/** The retained events from the first unsettled one on, matching or not, plus replays. */
+export function lagOf(
+  { position, deferred = [], replaying }: ConsumerGroup,
+  nextCounter: Counter,
+  firstCounter = 1,
+): number {
+  const next = deferred.reduce((least, [, cursor]) => Math.min(least, cursor), position + 1);
+  return nextCounter - Math.max(next, firstCounter) + replaying;
 }
 
 const NOTHING_YET = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };

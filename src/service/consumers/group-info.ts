@@ -1,13 +1,7 @@
 import { invalidArgument, LIMITS, logIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import {
-  type ConsumerGroup,
-  GROUP_ORDERS,
-  type GroupOrder,
-  type GroupSettings,
-  lagOf,
-} from '../../machine/stream/index.js';
-import { type RunnerFigures, type Stream, unknownGroup } from '../../stream/index.js';
+import { type ConsumerGroup, GROUP_ORDERS, type GroupOrder, type GroupSettings } from '../../machine/stream/index.js';
+import { type BacklogFigures, type GroupFigures, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
@@ -28,22 +22,32 @@ export type GroupStart =
   /** With the first event that was appended at this log time or later, UTC milliseconds. */
   | { readonly sinceMs: number };
 
+/** A leader of release ad8c9e0 reports no backlog. */
 export interface GroupInfo
-  extends Omit<ConsumerGroup, 'settled' | 'failed' | 'unparked' | 'replays' | 'replaying' | 'webhook' | 'attempts'>,
-    RunnerFigures {
-  /** Events behind the group's position, whether they concern it or not, and parked ones that come again. */
-  readonly lag: number;
-}
+  extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
+    Omit<GroupFigures, keyof BacklogFigures>,
+    Partial<BacklogFigures> {}
 
-/** A group, on the leader of its stream. Throws NOT_FOUND. */
+/** Describes a group on the leader without reading the log. Throws NOT_FOUND. */
 export function infoOf(stream: Stream, name: string): GroupInfo {
   const group = groupOf(stream, name);
-  const { settings, generation, position, acknowledged, parked, redelivered, skipped } = group;
-  return {
-    ...{ name: group.name, settings, generation, position, acknowledged, parked, redelivered, skipped },
-    ...stream.consumers.figuresOf(group),
-    lag: lagOf(group, stream.state.nextCounter),
-  };
+  return describe(group, stream.consumers.figuresOf(group));
+}
+
+/** Like {@link infoOf}, but waits briefly for the backlog to be counted. */
+export async function countedInfoOf(stream: Stream, name: string): Promise<GroupInfo> {
+  const group = groupOf(stream, name);
+  return describe(group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
+}
+
+function describe(group: ConsumerGroup, figures: GroupFigures): GroupInfo {
+  const { name, settings, generation, position, acknowledged, redelivered } = group;
+  return { name, settings, generation, position, acknowledged, redelivered, ...figures };
+}
+
+export function backlogOf(info: Partial<BacklogFigures>): BacklogFigures {
+  const { backlog = 0, backlogAgeMs = 0, backlogComplete = false, backlogCountedThrough = 0 } = info;
+  return { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough };
 }
 
 /** Throws NOT_FOUND. */

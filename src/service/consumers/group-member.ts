@@ -1,7 +1,7 @@
 import { type ActorId, type Caller, FlotillaError, invalidArgument, LIMITS, logIndex, term } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import type { Seat, Stream } from '../../stream/index.js';
+import { ExpiredDeliveries, type Seat, type Stream } from '../../stream/index.js';
 import { namespacesFor, type Scope } from '../auth/authorize.js';
 import { countEvents } from '../auth/rate-limits.js';
 import { arrivedBatch, type Intake, type PassedOnBatch, type Receipt } from '../produce/intake.js';
@@ -49,7 +49,12 @@ interface PassedOnRequest {
 }
 type PassedOnAnswer =
   | Exclude<MemberAnswer, { readonly kind: 'settled' }>
-  | { readonly kind: 'settled'; readonly requestId: string; readonly outcome: Receipt | PlainError | undefined };
+  | {
+      readonly kind: 'settled';
+      readonly requestId: string;
+      readonly outcome: Receipt | PlainError | undefined;
+      readonly expired?: readonly number[];
+    };
 
 /** One member, on the node that it is connected to. */
 export class MemberSession {
@@ -138,10 +143,15 @@ export class MemberSession {
   }
 
   private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
-    const { stream: name, group, incarnation = '' } = request;
+    const { stream: name, group, incarnation = '', tracksLeases = false } = request;
     requireIncarnation(stream, incarnation, 'join.incarnation');
     const seat = await stream.consumers.join(group, {
       address: this.options.call.address,
+      ...(tracksLeases && {
+        kind: 'tracking',
+        expired: (ids) => void this.send({ kind: 'expired', ids }),
+        changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
+      }),
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))
           return this.send({ kind: 'deliveries', deliveries });
@@ -175,7 +185,12 @@ export class MemberSession {
       },
       leave: () => seat.leave(),
     };
-    await this.send({ kind: 'joined', group: infoOf(stream, group), incarnation: stream.group.incarnation });
+    await this.send({
+      kind: 'joined',
+      group: infoOf(stream, group),
+      incarnation: stream.group.incarnation,
+      tracksLeases,
+    });
   }
 
   private async settleHere(
@@ -256,7 +271,9 @@ export class MemberSession {
   /** A receipt leaves this node only once that can serve the events, where it has the stream. */
   private hear(answer: PassedOnAnswer, stream: Stream | undefined): Promise<void> | undefined {
     if (answer.kind !== 'settled') return this.send(answer);
-    const { requestId, outcome } = answer;
+    const { requestId, outcome, expired } = answer;
+    if (expired !== undefined)
+      return this.send({ kind: 'settled', requestId, outcome: new ExpiredDeliveries(expired) });
     if (outcome === undefined || 'code' in outcome)
       return this.send({ kind: 'settled', requestId, outcome: outcome && errorFromPlain(outcome) });
     void this.settled(answer, async () => {
@@ -316,6 +333,7 @@ function arrivedRequest({ settlement, credit }: PassedOnRequest, relay: InboundR
 function passedOnAnswer(answer: MemberAnswer): PassedOnAnswer {
   if (answer.kind !== 'settled') return answer;
   const { outcome } = answer;
+  if (outcome instanceof ExpiredDeliveries) return { ...answer, outcome: plainError(outcome), expired: outcome.ids };
   return { ...answer, outcome: outcome instanceof FlotillaError ? plainError(outcome) : outcome };
 }
 

@@ -1,6 +1,13 @@
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
-import type { Delivery, ParkedEvent, PullTerms, Settlement, Stream } from '../../stream/index.js';
+import {
+  type Delivery,
+  ExpiredDeliveries,
+  type ParkedEvent,
+  type PullTerms,
+  type Settlement,
+  type Stream,
+} from '../../stream/index.js';
 import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import type { Intake } from '../produce/intake.js';
 import { Reader, type Reading } from '../read/reading.js';
@@ -10,7 +17,7 @@ import type { LeaderCall, LeaderUseCase } from '../routing/leader-calls.js';
 import type { Listing } from '../routing/stream-calls.js';
 import { findStream, type Streams } from '../streams/streams.js';
 import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
-import { changedSettings, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
+import { changedSettings, countedInfoOf, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
 import { filterWithin, isVisible, requireManageable, requireVisible } from './group-scope.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
@@ -43,6 +50,14 @@ export interface GroupUseCasesOptions {
   readonly onSubscribed?: OnSubscribed | undefined;
 }
 
+interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
+  /** Return the expired ids, which a relayed error would lose. Nodes of release ad8c9e0 expect the error. */
+  readonly returnsExpired?: boolean;
+}
+
+/** Every worker calls `create` when it starts, so it counts only a short backlog. */
+const COUNTED_AT_CREATION = 2000;
+
 const MANAGING = { action: 'manage', isNarrowed: true } as const;
 const CONSUMING = { action: 'consume', isNarrowed: true } as const;
 const LOOKING = { action: 'read', isRead: true, isNarrowed: true } as const;
@@ -56,14 +71,14 @@ export class GroupUseCases {
   readonly create: LeaderCall<NewGroup, GroupInfo>;
   readonly show: LeaderCall<GroupName, GroupInfo>;
   readonly list: LeaderCall<Pick<GroupName, 'stream'>, GroupInfo[]>;
-  /** Members join again. */
+  /** Consumers must rejoin if the filter or the order changes. */
   readonly change: LeaderCall<GroupChanges, GroupInfo>;
   /** Sets a group back, or on. */
   readonly reset: LeaderCall<GroupReset, GroupInfo>;
   readonly delete: LeaderCall<GroupName, void>;
   /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
   readonly pull: LeaderCall<GroupName & PullTerms, readonly Delivery[]>;
-  /** Rejects with DELIVERY_EXPIRED where one of the answers counts no more; then none does. */
+  /** Rejects with `ExpiredDeliveries` if some answers came too late. The others are applied. */
   readonly settle: LeaderCall<GroupName & Omit<Settlement, 'batch'>, void>;
   /** Parked events come to their group again, from the first on; resolves with how many. */
   readonly replay: LeaderCall<UnparkRequest, number>;
@@ -84,7 +99,11 @@ export class GroupUseCases {
     this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
     this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
     this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
-    this.settle = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
+    const settleOnLeader = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
+    this.settle = async (caller, request, signal) => {
+      const expired = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
+      if (expired !== undefined) throw new ExpiredDeliveries(expired);
+    };
     const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest, scope?: Scope) =>
       await reading.admit(() =>
         unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), scope),
@@ -145,12 +164,19 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
       'LIMIT_REACHED',
       `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
-  const position = await positionOf(stream, start);
-  await stream.consumers.change({ action: 'create', name, settings: wanted, position });
+  // An existing group ignores `start`, which retention may have removed by now.
+  if (groups.get(name) === undefined)
+    await stream.consumers.change({
+      action: 'create',
+      name,
+      settings: wanted,
+      position: await positionOf(stream, start),
+    });
   const created = infoOf(stream, name);
   // What was left out is as the group has it.
   const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
-  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) return created;
+  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
+    return created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
   throw new FlotillaError('ALREADY_EXISTS', `consumer group "${created.name}" already exists with different settings`);
 }
 
@@ -159,23 +185,23 @@ async function change(stream: Stream, { name, settings }: GroupChanges, scope?: 
   const filter = settings.filter && filterWithin(settings.filter, scope);
   const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter });
   await stream.consumers.change({ action: 'set', name, settings: wanted });
-  return infoOf(stream, name);
+  return await countedInfoOf(stream, name);
 }
 
-function show(stream: Stream, { name }: GroupName, scope?: Scope): GroupInfo {
+async function show(stream: Stream, { name }: GroupName, scope?: Scope): Promise<GroupInfo> {
   requireVisible(stream, name, scope);
-  return infoOf(stream, name);
+  return await countedInfoOf(stream, name);
 }
 
-function list(stream: Stream, _: unknown, scope?: Scope): GroupInfo[] {
+function list(stream: Stream, _: unknown, scope?: Scope): Promise<GroupInfo[]> {
   const visible = stream.state.groups.all().filter((group) => isVisible(group, scope));
-  return visible.map(({ name }) => infoOf(stream, name));
+  return Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
 }
 
 async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
   requireManageable(stream, name, scope);
   await stream.consumers.change({ action: 'reset', name, position: await positionOf(stream, start) });
-  return infoOf(stream, name);
+  return await countedInfoOf(stream, name);
 }
 
 async function remove(stream: Stream, { name }: GroupName, scope?: Scope): Promise<void> {
@@ -198,11 +224,16 @@ async function pull(
 
 async function settle(
   stream: Stream,
-  { name, ...settlement }: GroupName & Omit<Settlement, 'batch'>,
+  { name, acknowledged, refused, extended, returnsExpired = false }: SettleRequest,
   scope?: Scope,
-): Promise<void> {
+): Promise<readonly number[] | undefined> {
   requireVisible(stream, name, scope);
   requireOpenGroup(stream, name);
-  const { acknowledged, refused, extended } = settlement;
-  await stream.consumers.settle(name, { acknowledged, refused, extended });
+  try {
+    await stream.consumers.settle(name, { acknowledged, refused, extended });
+    return undefined;
+  } catch (error) {
+    if (returnsExpired && error instanceof ExpiredDeliveries) return error.ids;
+    throw error;
+  }
 }

@@ -16,6 +16,8 @@ export interface JoinRequest {
   readonly leaderOnly?: boolean;
   /** Refused where the stream has another. */
   readonly incarnation?: string | undefined;
+  /** See `JoinGroup.tracks_leases` in the protocol. */
+  readonly tracksLeases?: boolean;
 }
 
 /** What a member of a group asks for. */
@@ -27,6 +29,14 @@ export interface MemberRequest {
 }
 
 export type MemberAnswer =
-  | { readonly kind: 'joined'; readonly group: GroupInfo; readonly incarnation: string }
+  | {
+      readonly kind: 'joined';
+      readonly group: GroupInfo;
+      readonly incarnation: string;
+      readonly tracksLeases?: boolean;
+    }
+  /** Sent only to consumers that track leases. */
+  | { readonly kind: 'expired'; readonly ids: readonly number[] }
+  | { readonly kind: 'changed'; readonly ackTimeoutMs: number }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
   | { readonly kind: 'settled'; readonly requestId: string; readonly outcome: Receipt | FlotillaError | undefined };

@@ -18,9 +18,9 @@ import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
 import {
   changedSettings,
+  countedInfoOf,
   type GroupInfo,
   type GroupStart,
-  infoOf,
   type NewGroupSettings,
   positionOf,
   settingsOf,
@@ -95,7 +95,12 @@ export class WebhookUseCases {
     this.create = define('create', create);
     this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
     this.list = define('list', (stream) =>
-      stream.state.groups.all().flatMap((group) => (isWebhook(group) ? [webhookInfoOf(stream, group.name)] : [])),
+      Promise.all(
+        stream.state.groups
+          .all()
+          .filter(isWebhook)
+          .map(({ name }) => webhookInfoOf(stream, name)),
+      ),
     );
     this.change = define('change', change);
     this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, 'somebody has paused it'));
@@ -218,16 +223,16 @@ function webhookOf(stream: Stream, name: string): WebhookGroup {
   throw new FlotillaError('NOT_FOUND', `webhook "${name}" not found`);
 }
 
-function webhookInfoOf(stream: Stream, name: string): WebhookInfo {
+async function webhookInfoOf(stream: Stream, name: string): Promise<WebhookInfo> {
   const { secrets, incarnation, ...webhook } = webhookOf(stream, name).webhook;
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
-  return { ...webhook, pausedFor, ...infoOf(stream, name) };
+  return { ...webhook, pausedFor, ...(await countedInfoOf(stream, name)) };
 }
 
 /** Throws ALREADY_EXISTS where the secret is not in force, because another one came at the same time. */
-function withSecret(stream: Stream, name: string, { secret }: WebhookSecret): WebhookWithSecret {
+async function withSecret(stream: Stream, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
   if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
-    return { webhook: webhookInfoOf(stream, name), secret };
+    return { webhook: await webhookInfoOf(stream, name), secret };
   throw new FlotillaError('ALREADY_EXISTS', `the secret of webhook "${name}" was changed by a concurrent request`);
 }
 

@@ -3,18 +3,21 @@ import {
   type ConsumerGroup,
   encodeProgress,
   type GroupChange,
+  type GroupSettings,
   groupCommand,
   lagOf,
   type Unparking,
 } from '../../machine/stream/index.js';
 import type { EventIndex } from '../event-index/index.js';
-import type { StreamOptions } from '../stream-group.js';
-import { Feed } from './feed.js';
+import { firstOf, type StreamOptions } from '../stream-group.js';
+import { Backlog, type CountedFigures } from './backlog.js';
 import { GroupShare } from './group-memory.js';
 import type { Delivery, MemberPort, Seat, Settlement } from './member.js';
 import type { AppendProgress } from './progress-keeper.js';
 import { PullingMember, type PullTerms } from './pulling-member.js';
 import { Runner, type RunnerFigures } from './runner.js';
+import { SkipCount } from './skip-count.js';
+import type { CountedLog } from './tally.js';
 
 /** Which of a group's parked events are parked no more; undefined: nothing changes. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
@@ -24,16 +27,31 @@ interface Running {
   readonly group: ConsumerGroup;
   readonly term: Term;
   readonly runner: Runner;
+  /** The last settings that were found to have the runner's filter and order. */
+  settings: GroupSettings;
 }
+
+/** What this leader has counted for one generation of a group. */
+interface Counts {
+  readonly generation: number;
+  readonly term: Term;
+  backlog?: Backlog;
+  skips: SkipCount;
+}
+
+export type GroupFigures = RunnerFigures & CountedFigures;
 
 /** The consumer groups of a stream, as this node has them. They run on the stream's leader. */
 export class Consumers {
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget'> & { readonly index: EventIndex };
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
+    readonly index: EventIndex;
+  };
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
   private readonly pulling = new Map<string, PullingMember>();
   /** How many entries with progress of each group are proposed and have not taken effect. */
   private readonly writing = new Map<string, number>();
+  private readonly counts = new Map<string, Counts>();
   private runs = 0;
   private unparking: Promise<unknown> = Promise.resolve();
 
@@ -42,15 +60,67 @@ export class Consumers {
     this.append = append;
   }
 
-  /** What the members of a group hold; there are none on another node than the leader. */
-  figuresOf({ name }: Pick<ConsumerGroup, 'name'>): RunnerFigures {
-    return this.running.get(name)?.runner.figures ?? { inFlight: 0, members: [] };
+  /** A group's figures on the leader, with as much of the backlog as has been counted. */
+  figuresOf(state: ConsumerGroup): GroupFigures {
+    return { ...this.runnerFigures(state), ...this.backlogOf(state).known(state) };
+  }
+
+  /** Like {@link figuresOf}, but counts the backlog and waits for that for up to `waitMs`. */
+  async count(state: ConsumerGroup, waitMs: number): Promise<GroupFigures> {
+    return { ...this.runnerFigures(state), ...(await this.backlogOf(state).count(state, waitMs)) };
+  }
+
+  /** Runs `remove`, which applies retention, and counts the events that each group loses by it. */
+  async removing(firstKept: number, remove: () => Promise<unknown>): Promise<void> {
+    const { group, clock } = this.options;
+    const untilMs = clock.nowMs() + LIMITS.skipCountMs;
+    const lagging = (): ConsumerGroup[] =>
+      group.state.machine.groups.all().filter(({ position, deferred }) => position < firstKept - 1 || deferred);
+    for (const state of lagging())
+      await this.countsOf(state).skips.prepare(state, firstKept, () => clock.nowMs() < untilMs);
+    await remove();
+    // A runner commits the count. With `maxBytes`, that would remove more events, so it waits for a consumer.
+    const mayWrite = group.leadsWithCertainty && group.state.machine.settings?.maxBytes === undefined;
+    for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
+      this.countsOf(state).skips.whileIdle();
+      if (mayWrite && !this.writing.has(state.name)) this.begin(state);
+    }
+  }
+
+  private get log(): CountedLog {
+    const { group, index, budget } = this.options;
+    return { group, index, turns: budget.turns, countingReads: budget.countingReads };
+  }
+
+  private runnerFigures(state: ConsumerGroup): RunnerFigures {
+    const running = this.running.get(state.name);
+    if (running !== undefined) return running.runner.figures;
+    return { inFlight: 0, members: [], skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
+  }
+
+  private countsOf({ name, generation }: ConsumerGroup): Counts {
+    const { term } = this.options.group;
+    const known = this.counts.get(name);
+    if (known?.generation === generation && known.term === term) return known;
+    const counts = { generation, term, skips: new SkipCount(this.log, name) };
+    this.counts.set(name, counts);
+    return counts;
+  }
+
+  private backlogOf(state: ConsumerGroup): Backlog {
+    const counts = this.countsOf(state);
+    if (counts.backlog?.filter !== state.settings.filter)
+      counts.backlog = new Backlog(this.log, this.options.clock, state);
+    return counts.backlog;
   }
 
   /** On the leader; resolves when the change is in force here. */
   async change(change: GroupChange): Promise<void> {
     const { group } = this.options;
     await group.execute(groupCommand(group.self, change));
+    if (change.action !== 'delete') return;
+    for (const name of this.counts.keys())
+      if (group.state.machine.groups.get(name) === undefined) this.counts.delete(name);
   }
 
   /**
@@ -105,7 +175,7 @@ export class Consumers {
     return this.pullingMember(name).pull(terms, signal);
   }
 
-  /** Resolves when they are committed. Rejects with DELIVERY_EXPIRED where one counts no more: none does then. */
+  /** Resolves when they are committed. Rejects like `Seat.settle`. */
   settle(name: string, settlement: Settlement): Promise<void> {
     return this.pullingMember(name).settle(settlement);
   }
@@ -118,7 +188,8 @@ export class Consumers {
     if (known !== undefined) return known;
     const member: PullingMember = new PullingMember({
       clock,
-      firstWaitMs: lagOf(state, group.state.machine.nextCounter) > 0 ? LIMITS.firstPullMs : 0,
+      firstWaitMs:
+        lagOf(state, group.state.machine.nextCounter, firstOf(group).firstCounter) > 0 ? LIMITS.firstPullMs : 0,
       leaseMs: state.settings.ackTimeoutMs,
       join: (port) => this.join(name, port),
       onLeft: () => {
@@ -131,12 +202,17 @@ export class Consumers {
 
   /** Called often: ends what another node leads now, and begins anew what was changed. */
   notice(): void {
-    if (this.running.size === 0) return;
     const { group } = this.options;
-    for (const [name, { group: begun, term, runner }] of this.running) {
+    if (this.counts.size > 0 && group.role !== 'leader') this.counts.clear();
+    if (this.running.size === 0) return;
+    for (const [name, running] of this.running) {
       const state = group.state.machine.groups.get(name);
-      const reason = this.reasonToEnd(name, term, begun, state);
-      if (reason !== undefined) runner.stop(reason);
+      const reason = this.reasonToEnd(running, state);
+      if (reason !== undefined) running.runner.stop(reason);
+      else if (state !== undefined) {
+        running.settings = state.settings;
+        running.runner.update(state);
+      }
     }
   }
 
@@ -146,9 +222,7 @@ export class Consumers {
   }
 
   private reasonToEnd(
-    name: string,
-    term: Term,
-    begun: ConsumerGroup,
+    { term, settings, group: { name, generation, webhook } }: Running,
     state: ConsumerGroup | undefined,
   ): FlotillaError | undefined {
     const { group } = this.options;
@@ -156,44 +230,41 @@ export class Consumers {
     if (group.role !== 'leader' || group.term !== term)
       return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
     if (state === undefined) return unknownGroup(name);
-    const { generation, settings, webhook } = begun;
-    if (state.generation === generation && state.settings === settings && state.webhook === webhook) return undefined;
+    const keepsLeases = state.settings === settings || (webhook === undefined && selectAlike(state.settings, settings));
+    if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
     return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
   }
 
   private begin(state: ConsumerGroup): Running {
-    const { group, index, clock, budget } = this.options;
-    const { name, position, settled, settings } = state;
+    const { group, clock, budget, activeVersion } = this.options;
+    const { name, settings, webhook } = state;
     // An event that is being answered would be delivered again, and answered twice.
     if (this.writing.has(name))
       throw new FlotillaError(
         'NOT_READY',
         `consumer group "${name}" is still writing earlier acknowledgements; join it again`,
       );
-    const memory = new GroupShare(budget.groupMemory);
-    const feed = new Feed({
-      group,
-      index,
-      turns: budget.turns,
-      memory,
-      name,
-      filter: settings.filter,
-      position,
-      settled,
-    });
+    const counts = this.countsOf(state);
     const runner: Runner = new Runner({
       group: state,
       term: group.term,
       clock,
       // 53 bits: a term, a run of the group in it, and a number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (++this.runs % 2 ** 8) * 2 ** 32,
-      read: (signal) => feed.read(signal),
+      log: this.log,
+      activeVersion,
+      skips: counts.skips,
       append: (...entry) => this.appendFor(runner, ...entry),
-      memory,
-      onStopped: () => this.running.delete(name),
+      memory: new GroupShare(webhook === undefined ? budget.groupMemory : budget.webhookMemory),
+      onStopped: () => {
+        this.running.delete(name);
+        // Skips that the runner has not committed must be counted again.
+        counts.skips = new SkipCount(this.log, name);
+      },
     });
-    const running = { group: state, term: group.term, runner };
+    const running = { group: state, term: group.term, runner, settings };
     this.running.set(state.name, running);
+    runner.start();
     return running;
   }
 
@@ -219,6 +290,10 @@ export class Consumers {
     appended.then(({ index }) => this.options.group.state.reached(index)).then(done, done);
     return await appended;
   }
+}
+
+function selectAlike(one: GroupSettings, other: GroupSettings): boolean {
+  return one.order === other.order && JSON.stringify(one.filter) === JSON.stringify(other.filter);
 }
 
 const NO_PROGRESS = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };

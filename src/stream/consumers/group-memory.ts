@@ -1,35 +1,35 @@
 import { LIMITS } from '../../base/index.js';
 import { type OpenEvent, weightOf } from './open-event.js';
 
-/** What all consumer groups of a node hold of events that are not settled. */
+/** The memory of the unsettled events of a node's consumer groups, or of its webhooks. */
 export class GroupMemory {
   bytes = 0;
-  private readonly waiting = new Set<() => void>();
+  /** Each is called once, when memory is freed. */
+  readonly waiting = new Set<() => void>();
 
   changed(bytes: number): void {
     this.bytes += bytes;
-    if (bytes < 0) for (const goOn of this.waiting) goOn();
-  }
-
-  /** Resolves when some of it is free again, which others that wait may take first, or `signal` is aborted. */
-  freed(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const goOn = (): void => {
-        this.waiting.delete(goOn);
-        signal.removeEventListener('abort', goOn);
-        resolve();
-      };
-      this.waiting.add(goOn);
-      signal.addEventListener('abort', goOn);
-    });
+    if (bytes >= 0 || this.waiting.size === 0) return;
+    for (const wake of this.waiting) wake();
+    this.waiting.clear();
   }
 }
 
-/** One group's part of it. */
+/**
+ * Why a consumer group wants to read. `reserve`: to have its next few events. `ahead`: for throughput, or to find other
+ * namespaces. `urgent`: consumers are idle, and it cannot make room by deferring namespaces.
+ */
+export type Demand = 'reserve' | 'ahead' | 'urgent';
+
+/** The factors by which a demand may exceed the limits of the group and of the node. */
+const ALLOWANCES = { reserve: [0, 0], ahead: [1, 1], urgent: [2, 1.25] } as const;
+
+/** One consumer group's part of the memory. */
 export class GroupShare {
   private readonly memory: GroupMemory;
   private held = 0;
   private isClosed = false;
+  private wake: () => void = () => undefined;
 
   constructor(memory: GroupMemory) {
     this.memory = memory;
@@ -40,11 +40,26 @@ export class GroupShare {
   }
 
   /**
-   * Runs one read when there is memory for it, and holds what it returns. Where all groups hold too much, those that
-   * have some wait; one that has none goes on until it is twice as much: a few slow groups keep no others out.
+   * Whether the group may read. If it has to wait for other groups, `wake` is called when they free memory. Reserves
+   * come from a second budget, so stuck groups cannot stop the others.
    */
-  async reading(signal: AbortSignal, read: () => Promise<readonly OpenEvent[]>): Promise<readonly OpenEvent[]> {
-    while (this.mustWait && !signal.aborted) await this.memory.freed(signal);
+  allows(demand: Demand, wake: () => void): boolean {
+    const [own, shared] = this.held < LIMITS.groupReserveBytes ? [1, 2] : ALLOWANCES[demand];
+    if (this.held >= own * LIMITS.groupBytes) return false;
+    if (this.memory.bytes < shared * LIMITS.groupsBytes) return true;
+    this.wake = wake;
+    this.memory.waiting.add(wake);
+    return false;
+  }
+
+  /** The bytes to keep from one read. */
+  quota(demand: Demand): number {
+    const isAmple = demand !== 'reserve' && this.memory.bytes < LIMITS.groupsBytes;
+    return isAmple ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;
+  }
+
+  /** Accounts for the buffer of a read, and then for the events that it returns. */
+  async reading(read: () => Promise<readonly OpenEvent[]>): Promise<readonly OpenEvent[]> {
     let bytes: number = LIMITS.readChunkBytes;
     this.changed(bytes);
     try {
@@ -56,30 +71,15 @@ export class GroupShare {
     }
   }
 
-  /** How many of the events of one read it may keep, at least one: few, where groups hold much already. */
-  keepable(events: readonly OpenEvent[]): number {
-    let left = this.memory.bytes < LIMITS.groupsBytes ? LIMITS.groupBytes / 2 : LIMITS.readResponseBytes;
-    let count = 0;
-    for (const { weight } of events) {
-      if (left <= 0) break;
-      left -= weight;
-      count++;
-    }
-    return count;
-  }
-
-  private get mustWait(): boolean {
-    return this.memory.bytes >= (this.held > 0 ? LIMITS.groupsBytes : 2 * LIMITS.groupsBytes);
-  }
-
   changed(bytes: number): void {
     if (this.isClosed) return;
     this.held += bytes;
     this.memory.changed(bytes);
   }
 
-  /** The group runs here no more: all that it had is free, whatever still comes. */
+  /** Frees the whole share. Later changes are ignored. */
   close(): void {
+    this.memory.waiting.delete(this.wake);
     this.changed(-this.held);
     this.isClosed = true;
   }

@@ -2,76 +2,95 @@ import { BoundedQueue } from '../../base/index.js';
 import type { GroupOrder } from '../../machine/stream/index.js';
 import type { Lane, OpenEvent } from './open-event.js';
 
-/** Lanes without events are kept for their next ones: as many as have events, and so many more. */
+/** Empty lanes are kept for reuse: as many as there are busy ones, plus this number. */
 const SPARE_LANES = 64;
 
 /**
- * Which events may be delivered now. Those of a lane go out one by one, each when the one before it is settled: a lane
- * is a namespace, or all there is, as the order of the group says. Without an order there are no lanes.
+ * Decides which events are ready for their first delivery. The events of a lane become ready one at a time, each when
+ * its predecessor is settled. Depending on the order, a lane is a namespace or the whole stream.
  *
- * The queues have no bound of their own: the runner reads on only while fewer than `LIMITS.groupEvents` are open.
+ * The queues are limited by `ReadAhead`, which fills them.
  */
 export class Lanes {
   private readonly order: GroupOrder;
   private lanes = new Map<string, Lane>();
-  /** So many lanes have events. */
+  /** The number of lanes with events. */
   private busy = 0;
-  private readonly fresh = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
-  /** They were delivered before, and go first. */
-  private readonly failed = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  private readonly ready = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
 
   constructor(order: GroupOrder) {
     this.order = order;
   }
 
-  /** `isPaused`: it does not go out yet. Returns whether it is the next of its lane all the same: see {@link again}. */
-  add(open: OpenEvent, isPaused = false): boolean {
-    const last = this.order === 'none' ? undefined : this.enter(open);
-    if (last !== undefined) {
-      last.behind = open;
-      return false;
-    }
-    if (!isPaused) this.fresh.push(open);
-    return isPaused;
+  /** Returns true if the event is first in its lane and was delivered before. The caller must then redeliver it. */
+  add(open: OpenEvent): boolean {
+    // The cursor of a deferred namespace needs its events in order, even if the order has been changed to `none`.
+    const last = this.order === 'none' && !open.isReloaded ? undefined : this.enter(open);
+    if (last !== undefined) last.behind = open;
+    else if (open.history !== undefined) return true;
+    else this.ready.push(open);
+    return false;
   }
 
-  /** So many may be delivered now. */
+  get(namespace: string): Lane | undefined {
+    return this.lanes.get(namespace);
+  }
+
+  all(): Iterable<Lane> {
+    return this.lanes.values();
+  }
+
   get readyCount(): number {
-    return this.failed.length + this.fresh.length;
-  }
-
-  get hasNext(): boolean {
-    return this.readyCount > 0;
+    return this.ready.length;
   }
 
   next(): OpenEvent | undefined {
-    return this.failed.shift() ?? this.fresh.shift();
-  }
-
-  /** It may be delivered again; those behind it in its lane still wait. */
-  again(open: OpenEvent): void {
-    this.failed.push(open);
+    return this.ready.shift();
   }
 
   settled(open: OpenEvent): void {
     const { lane, behind } = open;
+    if (lane === undefined) return;
     open.behind = undefined;
-    if (behind !== undefined) this.fresh.push(behind);
-    else if (lane?.last === open) this.vacate(lane);
+    lane.first = behind;
+    if (behind !== undefined) this.ready.push(behind);
+    else if (lane.last === open) this.vacate(lane);
+  }
+
+  /** Removes matching events from the ready queue. They stay first in their lanes until they are settled. */
+  takeReady(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    return takeFrom(this.ready, matches);
+  }
+
+  /** Removes the matching events that wait after the first one of a lane. */
+  takeWaiting(lane: Lane, matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    const taken: OpenEvent[] = [];
+    let last = lane.first;
+    while (last?.behind !== undefined) {
+      if (matches(last.behind)) {
+        taken.push(last.behind);
+        last.behind = last.behind.behind;
+      } else last = last.behind;
+    }
+    lane.last = last;
+    return taken;
   }
 
   /** Makes an event the last of its lane, and returns the one before it. */
   private enter(open: OpenEvent): OpenEvent | undefined {
-    const name = this.order === 'namespace' ? open.namespace : '';
+    const name = this.order === 'all' ? '' : open.namespace;
     let lane = this.lanes.get(name);
     if (lane === undefined) {
-      lane = { name, last: undefined };
+      lane = { name, first: undefined, last: undefined, lastSettled: 0 };
       this.lanes.set(name, lane);
     }
-    // The same text: the event's own copy of it is garbage now, and the collector need not move it.
+    // Sharing the string lets the event's own copy be collected young.
     if (this.order === 'namespace') open.namespace = lane.name;
     const { last } = lane;
-    if (last === undefined) this.busy++;
+    if (last === undefined) {
+      this.busy++;
+      lane.first = open;
+    }
     lane.last = open;
     open.lane = lane;
     return last;
@@ -85,4 +104,11 @@ export class Lanes {
     for (const each of this.lanes.values()) if (each.last !== undefined) kept.set(each.name, each);
     this.lanes = kept;
   }
+}
+
+/** Removes the matching events from a queue. */
+export function takeFrom(queue: BoundedQueue<OpenEvent>, matches: (open: OpenEvent) => boolean): OpenEvent[] {
+  const taken: OpenEvent[] = [];
+  for (const open of queue.drain()) (matches(open) ? taken : queue).push(open);
+  return taken;
 }

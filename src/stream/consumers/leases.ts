@@ -2,48 +2,47 @@ import { present } from '../../base/index.js';
 import type { Lease } from './member.js';
 import type { OpenEvent } from './open-event.js';
 
-/** To add an entry to a large map and to take it out costs more than a delivery does otherwise: so many share one. */
+/** An entry in a large map costs more than the rest of a delivery, so consecutive deliveries share one. */
 const PAGE_EVENTS = 16;
 
-/** Events of deliveries whose numbers follow one another. */
 interface Page {
   readonly events: (OpenEvent | undefined)[];
   count: number;
 }
 
-/** The events that members hold, by the ids of their deliveries and in the order in which their leases end. */
+/** The events that consumers hold, by delivery id. */
 export class Leases {
   size = 0;
+  /** No lease ends before this time. */
+  firstEndMs = Number.POSITIVE_INFINITY;
   private readonly firstId: number;
-  /** Leases that were never extended end in the order of their deliveries … */
+  /** Keys are derived from small numbers instead of ids, because V8 allocates integers of more than 31 bits. */
   private readonly pages = new Map<number, Page>();
-  /** … and others in the order of their extension. Keys are numbers, not ids: V8 allocates those of over 31 bits. */
-  private readonly extended = new Map<number, OpenEvent>();
   private given = 0;
 
-  /** Deliveries have the ids behind this one. */
+  /** Delivery ids start after `firstId`. */
   constructor(firstId: number) {
     this.firstId = firstId;
   }
 
-  /** When the first lease ends; infinity where there is none. */
-  get firstEndMs(): number {
-    const [[given], [extended]] = [this.neverExtended(), this.extended.values()];
-    return Math.min(endOf(given), endOf(extended));
+  /** In the order of delivery. */
+  all(): OpenEvent[] {
+    const held: OpenEvent[] = [];
+    for (const { events } of this.pages.values()) for (const open of events) if (open !== undefined) held.push(open);
+    return held;
   }
 
-  /** The events of the leases that end at this time or before it, in that order. */
+  /** The caller must end or extend each lease that is returned. */
   endingBy(timeMs: number): OpenEvent[] {
-    const ending: OpenEvent[] = [];
-    for (const events of [this.neverExtended(), this.extended.values()])
-      for (const open of events) {
-        if (endOf(open) > timeMs) break;
-        ending.push(open);
-      }
-    return ending.sort((left, right) => endOf(left) - endOf(right));
+    this.firstEndMs = Number.POSITIVE_INFINITY;
+    return this.all().filter((open) => {
+      const { untilMs } = leaseOf(open);
+      if (untilMs > timeMs) this.firstEndMs = Math.min(this.firstEndMs, untilMs);
+      return untilMs <= timeMs;
+    });
   }
 
-  /** Returns the id of the delivery. No other lease lasts longer. */
+  /** Returns the delivery id. */
   give(open: OpenEvent, lease: Lease): number {
     const number = ++this.given;
     let page = this.pages.get(pageOf(number));
@@ -53,44 +52,35 @@ export class Leases {
     }
     page.events[number % PAGE_EVENTS] = open;
     page.count++;
-    open.lease = lease;
     open.delivery = number;
     this.size++;
-    return this.firstId + number;
+    this.extend(open, lease);
+    return this.idOf(open);
+  }
+
+  idOf({ delivery }: OpenEvent): number {
+    return this.firstId + delivery;
   }
 
   get(id: number): OpenEvent | undefined {
     const number = id - this.firstId;
-    return this.pages.get(pageOf(number))?.events[number % PAGE_EVENTS] ?? this.extended.get(number);
+    return this.pages.get(pageOf(number))?.events[number % PAGE_EVENTS];
   }
 
-  /** No other lease lasts longer. */
-  extend(open: OpenEvent, untilMs: number): void {
-    this.remove(open);
-    open.lease = { member: leaseOf(open).member, untilMs };
-    this.extended.set(open.delivery, open);
+  extend(open: OpenEvent, lease: Lease): void {
+    open.lease = lease;
+    if (lease.untilMs < this.firstEndMs) this.firstEndMs = lease.untilMs;
   }
 
-  /** The member may take one event more. */
   end(open: OpenEvent): void {
-    this.remove(open);
-    leaseOf(open).member.inFlight--;
+    const page = present(this.pages.get(pageOf(open.delivery)), 'a lease has a page');
+    page.events[open.delivery % PAGE_EVENTS] = undefined;
+    if (--page.count === 0) this.pages.delete(pageOf(open.delivery));
+    const { member } = leaseOf(open);
+    member.inFlight--;
+    if (open.history?.isIsolated === true && --member.isolated === 0) member.limit = Number.POSITIVE_INFINITY;
     open.lease = undefined;
     this.size--;
-  }
-
-  private remove({ delivery: number }: OpenEvent): void {
-    const page = this.pages.get(pageOf(number));
-    if (page?.events[number % PAGE_EVENTS] === undefined) {
-      this.extended.delete(number);
-      return;
-    }
-    page.events[number % PAGE_EVENTS] = undefined;
-    if (--page.count === 0) this.pages.delete(pageOf(number));
-  }
-
-  private *neverExtended(): Iterable<OpenEvent> {
-    for (const { events } of this.pages.values()) for (const open of events) if (open !== undefined) yield open;
   }
 }
 
@@ -98,10 +88,6 @@ function pageOf(number: number): number {
   return Math.floor(number / PAGE_EVENTS);
 }
 
-function leaseOf({ lease }: OpenEvent): Lease {
-  return present(lease, 'a member holds the event');
-}
-
-function endOf(open: OpenEvent | undefined): number {
-  return open?.lease?.untilMs ?? Number.POSITIVE_INFINITY;
+export function leaseOf({ lease }: OpenEvent): Lease {
+  return present(lease, 'a consumer holds the event');
 }

@@ -1,89 +1,120 @@
-import { type FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
 
-/** An event as a member of a group gets it. */
+/** An event as a consumer receives it. */
 export interface Delivery {
-  /** Names this attempt: an answer to an earlier one counts no more. */
+  /** Identifies this lease. An answer for an earlier one has no effect. */
   readonly id: number;
   /** 1 for the first. */
   readonly attempt: number;
   readonly event: Event;
 }
 
-/** How a member of a group is reached. */
+/** The leader's connection to a consumer. */
 export interface MemberPort {
-  /** IP:PORT, for who looks after the group. */
+  /** IP:PORT, for display. */
   readonly address: string;
-  /** A promise where the member's pace has to be waited for: it gets nothing more until then. Never rejects. */
+  /**
+   * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, which share a
+   * fate only within one batch. Absent: a process whose deliveries count as started when they are sent.
+   */
+  readonly kind?: 'tracking' | 'pool' | undefined;
+  /** Returns a promise for backpressure: the consumer gets nothing more until it resolves. Never rejects. */
   deliver(deliveries: readonly Delivery[]): Promise<void> | undefined;
-  /** It is no member any more. */
+  /** These leases have timed out. */
+  expired?(ids: readonly number[]): void;
+  /** The settings have changed. Leases remain valid. */
+  changed?(ackTimeoutMs: number): void;
+  /** The membership has ended. */
   ended(reason: FlotillaError): void;
 }
 
-/** An event that a member could not deal with. */
+/** An event that a consumer returns unprocessed. */
 export interface Refusal {
   readonly id: number;
-  /** Before so long it does not come again; absent: as the group's back-off says. */
+  /** The delay before redelivery. Default: the consumer group's backoff. */
   readonly retryMs?: number | undefined;
-  /** It comes no more: a copy of it is parked with this reason. */
+  /** Parks the event with this reason. */
   readonly parkedFor?: string | undefined;
+  /** Why the attempt failed. */
+  readonly error?: string | undefined;
+  /** The delivery does not count as an attempt. */
+  readonly isReleased?: boolean | undefined;
 }
 
-/** What a member answers for events that it holds. */
+/** A consumer's answers for events that it holds. */
 export interface Settlement {
   readonly acknowledged: readonly number[];
   readonly refused: readonly Refusal[];
-  /** They are held anew for a whole time-out. */
+  /** Their timeout restarts. */
   readonly extended: readonly number[];
-  /** It is appended with the acknowledgements, or neither is. */
+  /** Those of `extended` that are still waiting for a handler. */
+  readonly held?: readonly number[] | undefined;
+  /** Cancels the consumer's unused credit. */
+  readonly cancelsCredit?: boolean | undefined;
+  /** Appended atomically with the acknowledgements. */
   readonly batch?: SubmittedBatch | undefined;
-  /** Written down with it, of a webhook, which answers for one event at a time. */
+  /** Recorded with the answer of a webhook, which settles one event at a time. */
   readonly report?: AttemptReport | undefined;
 }
 
-/** A member's seat in a group. */
+/** Some answers came too late. The other answers of their settlement are committed. */
+export class ExpiredDeliveries extends FlotillaError {
+  readonly ids: readonly number[];
+
+  constructor(ids: readonly number[]) {
+    const others = ids.length > 1 ? ` and ${ids.length - 1} more` : '';
+    super(
+      'DELIVERY_EXPIRED',
+      `this consumer no longer holds delivery ${ids[0]}${others}; any other answers were applied`,
+    );
+    this.ids = ids;
+  }
+}
+
+/** A consumer's handle on its group. */
 export interface Seat {
-  /** It takes so many events more, or fewer. */
+  /** Adds credit, or removes it if negative. */
   grant(credit: number): void;
   /**
-   * Resolves when the answers are committed, with the place of the batch where there is one. Rejects with
-   * DELIVERY_EXPIRED where the member holds one of the events no more; then nothing of it counts.
+   * Resolves when the answers are committed, with the position of the batch if there is one. Rejects with
+   * {@link ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
-  /** What it holds comes to others at once. */
+  /** Its events are redelivered at once. */
   leave(): void;
 }
 
-/** A member, as its group knows it. */
-export interface Member {
+/** The leader's record of a consumer. */
+export class Member {
   readonly port: MemberPort;
-  /** Events that it holds. */
-  inFlight: number;
-  credit: number;
-  /** Of events that its connection is to take first: from so many on, and while it has to wait, it gets no more. */
-  unsentBytes: number;
-  isWaiting: boolean;
+  /** The number of events that it holds. */
+  inFlight = 0;
+  credit = 0;
+  /** The size of the batch that is being sent, and whether the connection has yet to accept it. */
+  unsentBytes = 0;
+  isWaiting = false;
+  /** The number of isolated events that it holds, and the limit that they put on `inFlight`. */
+  isolated = 0;
+  limit = Number.POSITIVE_INFINITY;
+  /** The leases that a tracking consumer has lost since its last message. It gets no events while there are any. */
+  lostInSilence = 0;
+  /** The number of the newest delivery that it has answered. */
+  lastAnswered = 0;
+
+  constructor(port: MemberPort) {
+    this.port = port;
+  }
 }
 
-/** A member holds events until this time, monotonic. */
+/** Shared by the events of one batch until they are extended. */
 export interface Lease {
   readonly member: Member;
+  /** Monotonic time. */
   readonly untilMs: number;
-}
-
-/** How many more events a member can take now. */
-export function roomOf({ credit, inFlight, isWaiting, unsentBytes }: Member, maxInFlightPerMember: number): number {
-  return isWaiting || unsentBytes >= LIMITS.readResponseBytes ? 0 : Math.min(credit, maxInFlightPerMember - inFlight);
-}
-
-/** The member that holds the fewest events, among those that can take one more. */
-export function idlestOf(members: Iterable<Member>, maxInFlightPerMember: number): Member | undefined {
-  let idlest: Member | undefined;
-  for (const member of members)
-    if (roomOf(member, maxInFlightPerMember) > 0 && member.inFlight < (idlest?.inFlight ?? Number.POSITIVE_INFINITY))
-      idlest = member;
-  return idlest;
+  /** Whether the consumer has reported that it is working on the event. */
+  readonly isStarted: boolean;
 }

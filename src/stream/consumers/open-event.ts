@@ -1,6 +1,7 @@
 import type { Counter } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
+import { DeliveryHistory } from './delivery-history.js';
 import type { Lease } from './member.js';
 
 /** What the objects of an event take beside its texts and data, about, and those of a pair of its metadata. */
@@ -19,8 +20,11 @@ interface Shared extends Pick<Event, 'timestampMs' | 'type' | 'contentType'>, Pi
 /** Events that go out one by one, each when the one before it is settled. */
 export interface Lane {
   readonly name: string;
-  /** Undefined where all are settled. */
+  /** Both are undefined if the lane is empty. */
+  first: OpenEvent | undefined;
   last: OpenEvent | undefined;
+  /** The newest event that was settled before the runner started. Under another order, it may have overtaken others. */
+  lastSettled: number;
 }
 
 /**
@@ -36,8 +40,10 @@ export class OpenEvent {
   first: number;
   /** Of an event that was parked and comes again: the counters of copies, which are settled in its place. */
   copies: CounterRange | undefined = undefined;
-  /** That have failed. */
-  attempts = 0;
+  /** It belongs to a deferred namespace, whose cursor is settled in its place. */
+  isReloaded = false;
+  /** Undefined until a delivery ends without an acknowledgement. */
+  history: DeliveryHistory | undefined = undefined;
   lane: Lane | undefined = undefined;
   /** The next of its lane, which waits for it. */
   behind: OpenEvent | undefined = undefined;
@@ -69,6 +75,16 @@ export class OpenEvent {
     const { slab, actor, timestampMs, type, contentType } = this.shared;
     const data = new Uint8Array(slab, this.offset, this.length);
     return { id: { counter, actor }, parentId, namespace, timestampMs, data, type, contentType, metadata };
+  }
+
+  /** The number of its next attempt. */
+  get attempt(): number {
+    return this.history === undefined ? 1 : this.history.failures + this.history.interruptions + 1;
+  }
+
+  requireHistory(): DeliveryHistory {
+    this.history ??= new DeliveryHistory();
+    return this.history;
   }
 
   /** Bytes of the memory that it takes in all. */

@@ -52,13 +52,13 @@ export function parkedNamespaces(group: string): NamespaceFilter {
  * A copy of an event that the members of a group could not deal with, and why. It says all that the event did: the
  * group may get that again when retention has taken it.
  */
-export function parkedCopy(group: string, { event, attempts }: OpenEvent, reason: string): PackedBody {
+export function parkedCopy(group: string, { event, history }: OpenEvent, reason: string): PackedBody {
   const { id, parentId, namespace, timestampMs, data, type, contentType, metadata } = event;
   const about = new Map<string, string>([
     [ABOUT.id, formatEventId(id)],
     [ABOUT.namespace, namespace],
     [ABOUT.timestamp, new Date(timestampMs).toISOString()],
-    [ABOUT.attempts, String(attempts)],
+    [ABOUT.attempts, String(history?.failures ?? 0)],
     [ABOUT.reason, shortReason(reason)],
   ]);
   if (parentId !== undefined) about.set(ABOUT.parentId, formatEventId(parentId));

@@ -7,6 +7,7 @@ import {
   encodeProgress,
   type FailedEvent,
   joined,
+  type NamespaceCursor,
   type Progress,
   without,
 } from '../../machine/stream/index.js';
@@ -20,10 +21,29 @@ export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Pro
 interface Changes {
   readonly settled: readonly OpenEvent[];
   readonly failed: readonly FailedEvent[];
+  /** The event that `failed` is about. */
+  readonly retried?: OpenEvent;
   readonly acknowledged: number;
   readonly parked: number;
   readonly report?: AttemptReport | undefined;
 }
+
+export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
+
+/** Progress that the group makes without an answer from a consumer. */
+interface Pass {
+  /** Events that leave memory because they are deferred or skipped. */
+  readonly events?: readonly OpenEvent[];
+  /** Ranges without events for the feed. */
+  readonly gaps?: readonly CounterRange[];
+  readonly cursors?: readonly NamespaceCursor[];
+  readonly skipped?: number;
+}
+
+type Passed = Required<Omit<Pass, 'events'>>;
+
+const NOTHING_PASSED: Passed = { gaps: [], cursors: [], skipped: 0 };
+const PASSES_MAX = 256;
 
 /** One that waits for its place in the log. */
 interface Waiting extends Changes {
@@ -47,7 +67,10 @@ export class ProgressKeeper {
   private known: number;
   /** The last position that was committed from here. */
   private committed: number;
-  private skipped = 0;
+  /** Includes skips that are not yet committed. */
+  totalSkipped: number;
+  /** Not yet committed. Every entry with a position includes all of them. */
+  private readonly passes: Passed[] = [];
   private waiting: Waiting[] = [];
   private isWriting = false;
   /** Entries with a batch that are on their way into the log. */
@@ -59,6 +82,7 @@ export class ProgressKeeper {
     this.append = append;
     this.known = group.position;
     this.committed = group.position;
+    this.totalSkipped = group.skipped;
   }
 
   /** Whether something is on its way into the log. */
@@ -77,7 +101,26 @@ export class ProgressKeeper {
     this.open.push(...joined([...this.open.splice(-1), ...rangesOf(events)]));
     this.openCount += events.length;
     this.known = through;
-    this.skipped += skipped;
+    if (skipped > 0) this.pass({ skipped });
+  }
+
+  /** Adds to the next entry. */
+  pass({ events = [], gaps = [], cursors = [], skipped = 0 }: Pass): void {
+    const ranges = rangesOf(events);
+    this.closed(ranges, events.length);
+    if (ranges.length + gaps.length + cursors.length + skipped === 0) return;
+    this.totalSkipped += skipped;
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, skipped });
+    if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(() => undefined);
+  }
+
+  get hasUncommittedPasses(): boolean {
+    return this.passes.length > 0;
+  }
+
+  /** Commits the position and all passes. */
+  flush(): Promise<void> {
+    return this.note(NO_CHANGES);
   }
 
   /** Resolves when it is committed. Rejects where the group is led elsewhere now, or was set back. */
@@ -94,7 +137,7 @@ export class ProgressKeeper {
     this.batches++;
     try {
       const settled = rangesOf(changes.settled);
-      const place = await this.append(this.encoded([changes], settled, 0, 0), batch);
+      const place = await this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
       this.closed(settled, changes.settled.length);
       return place;
     } finally {
@@ -108,21 +151,22 @@ export class ProgressKeeper {
     this.isWriting = true;
     while (this.waiting.length > 0) {
       const written = this.waiting.splice(0);
-      const { skipped } = this;
-      this.skipped = 0;
+      const passed = merged(this.passes);
+      const passes = this.passes.length;
       const settled = joined(written.flatMap((each) => rangesOf(each.settled)));
       const count = written.reduce((sum, each) => sum + each.settled.length, 0);
       this.closed(settled, count);
       const { position } = this;
       try {
-        await this.append(this.encoded(written, settled, position, skipped));
+        await this.append(this.encoded(written, settled, position, passed));
+        this.passes.splice(0, passes);
         this.committed = position;
         for (const { resolve } of written) resolve();
       } catch (error) {
         // Nothing of it is in the log: what is written next must not go past these events.
         this.open = joined([...this.open, ...settled]);
         this.openCount += count;
-        this.skipped += skipped;
+        if (passes > 1) this.passes.splice(0, passes, passed);
         for (const { reject } of written) reject(error);
       }
     }
@@ -139,33 +183,54 @@ export class ProgressKeeper {
     this.openCount -= count;
   }
 
-  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, skipped: number): Progress {
+  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, passed: Passed): Progress {
     const { name, generation } = this.group;
     const replayed: CounterRange[] = [];
-    for (const each of changes) for (const { copies } of each.settled) if (copies !== undefined) replayed.push(copies);
+    const deferred: NamespaceCursor[] = [];
+    for (const { settled: events, retried } of changes) {
+      for (const { copies, isReloaded, namespace, counter } of events) {
+        if (copies !== undefined) replayed.push(copies);
+        else if (isReloaded) deferred.push([namespace, counter + 1]);
+      }
+      // The state keeps the failures of a deferred event only while the cursor points at it.
+      if (retried?.isReloaded === true) deferred.push([retried.namespace, retried.counter]);
+    }
+    deferred.push(...passed.cursors);
     const reports = changes.flatMap(({ report }) => report ?? []);
     const payload = encodeProgress({
       group: name,
       generation,
       position,
       // What lies below the position is known to be settled.
-      settled: settled.filter(([, last]) => last > position),
+      settled: (passed.gaps.length === 0 ? settled : joined([...settled, ...passed.gaps])).filter(
+        ([, last]) => last > position,
+      ),
       ...(replayed.length === 0 ? {} : { replayed }),
       failed: changes.flatMap(({ failed }) => failed),
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
-      skipped,
+      skipped: passed.skipped,
+      ...(deferred.length === 0 ? {} : { deferred }),
       ...(reports.length === 0 ? {} : { reports }),
     });
     return { term: this.term, group: name, generation, payload };
   }
 }
 
-/** What is settled with these events, ascending and apart. Those that were parked and came again have no part in it. */
+function merged(passes: readonly Passed[]): Passed {
+  if (passes.length === 0) return NOTHING_PASSED;
+  return {
+    gaps: joined(passes.flatMap(({ gaps }) => gaps)),
+    cursors: passes.flatMap(({ cursors }) => cursors),
+    skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
+  };
+}
+
+/** The ranges that these events settle, ascending and disjoint. Replayed and reloaded events settle none. */
 function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
   const ranges: [number, number][] = [];
-  for (const { first, counter, copies } of events) {
-    if (copies !== undefined) continue;
+  for (const { first, counter, copies, isReloaded } of events) {
+    if (copies !== undefined || isReloaded) continue;
     const before = ranges.at(-1);
     if (before?.[1] === first - 1) before[1] = counter;
     else ranges.push([first, counter]);

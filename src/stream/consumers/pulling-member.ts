@@ -36,13 +36,20 @@ export class PullingMember {
   /** Events that it has asked the group for. */
   private credit = 0;
   private waitMsMin: number;
+  /** The longest ack timeout that the group has had. */
+  private leaseMs: number;
   private leaving: Timer | undefined;
 
   constructor(options: PullingMemberOptions) {
     this.options = options;
     this.waitMsMin = options.firstWaitMs;
+    this.leaseMs = options.leaseMs;
     this.seat = options.join({
       address: 'HTTP',
+      kind: 'pool',
+      changed: (ackTimeoutMs) => {
+        this.leaseMs = Math.max(this.leaseMs, ackTimeoutMs);
+      },
       deliver: (deliveries) => this.share(deliveries),
       ended: (reason) => this.end(reason),
     });
@@ -112,7 +119,7 @@ export class PullingMember {
   /** What it holds has gone to others by the time that it leaves. */
   private stay(seat: Seat): void {
     this.leaving?.cancel();
-    this.leaving = this.options.clock.after(this.options.leaseMs, () => {
+    this.leaving = this.options.clock.after(this.leaseMs, () => {
       if (this.pulls.size > 0) return this.stay(seat);
       seat.leave();
       this.options.onLeft();

@@ -1,7 +1,8 @@
 import type { Event } from '../../event/index.js';
 import { type CounterRange, joined, without } from '../../machine/stream/index.js';
+import type { ScannedLog } from './log-scan.js';
 import { parkedEventOf } from './parked.js';
-import { type ParkedLog, parkedCopies } from './parked-copies.js';
+import { parkedCopies } from './parked-copies.js';
 
 /** An event that comes to its group again, and what is settled with it: counters of copies. */
 export interface Replay {
@@ -11,15 +12,19 @@ export interface Replay {
 
 /** Finds the parked events that a group is to get again, each once. */
 export class Replays {
-  private readonly log: ParkedLog;
+  private readonly log: ScannedLog;
   private readonly name: string;
   /** Counters of copies that were looked at. */
   private seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
 
-  constructor(log: ParkedLog, name: string) {
+  constructor(log: ScannedLog, name: string) {
     this.log = log;
     this.name = name;
+  }
+
+  get hasMore(): boolean {
+    return this.walk !== undefined || this.unseen() !== undefined;
   }
 
   /** Some of them; none where there are no more for now. */
@@ -39,9 +44,12 @@ export class Replays {
     }
   }
 
+  private unseen(): CounterRange | undefined {
+    return without(this.log.group.state.machine.groups.get(this.name)?.replays ?? [], this.seen)[0];
+  }
+
   private begin(): Replays['walk'] {
-    const { replays = [] } = this.log.group.state.machine.groups.get(this.name) ?? {};
-    const [range] = without(replays, this.seen);
+    const range = this.unseen();
     return range && { range, pages: parkedCopies(this.log, this.name, range) };
   }
 

@@ -1,85 +1,92 @@
-import { FlotillaError, invalidArgument, LIMITS, present, type Term, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
-import type { Clock, Timer } from '../../raft-group/index.js';
-import type { Fed } from './feed.js';
-import type { GroupShare } from './group-memory.js';
+import type { Timer } from '../../raft-group/index.js';
+import { firstOf } from '../stream-group.js';
+import { shortReason } from '../system-copy.js';
+import { DeliveryHistory } from './delivery-history.js';
+import { Dispatcher } from './dispatcher.js';
 import { Lanes } from './lanes.js';
-import { Leases } from './leases.js';
-import {
-  type Delivery,
-  idlestOf,
-  type Member,
-  type MemberPort,
-  type Refusal,
-  roomOf,
-  type Seat,
-  type Settlement,
-} from './member.js';
-import { type OpenEvent, weightOf } from './open-event.js';
+import { Leases, leaseOf } from './leases.js';
+import { endLostLeases, type LossCause } from './lost-leases.js';
+import { ExpiredDeliveries, Member, type MemberPort, type Refusal, type Seat, type Settlement } from './member.js';
+import type { OpenEvent } from './open-event.js';
 import { parkedCopy } from './parked.js';
-import { type AppendProgress, ProgressKeeper } from './progress-keeper.js';
+import { type AppendProgress, NO_CHANGES, ProgressKeeper } from './progress-keeper.js';
+import { ReadAhead, type ReadAheadOptions } from './read-ahead.js';
 
-export interface RunnerOptions {
-  readonly group: ConsumerGroup;
-  readonly clock: Clock;
-  /** Of the leader. */
+export interface RunnerOptions
+  extends Pick<ReadAheadOptions, 'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'> {
   readonly term: Term;
-  /** Deliveries are numbered from here on: no other leader's have the same numbers. */
+  /** Delivery ids start here. No other runner uses the same ones. */
   readonly firstDelivery: number;
-  /** The next events of the group; waits where there are none. */
-  readonly read: (signal: AbortSignal) => Promise<Fed>;
   readonly append: AppendProgress;
-  readonly memory: GroupShare;
-  /** Called once, when it stops for whatever reason: a member that joins later needs another runner. */
+  /** Called once, when it stops for any reason. A consumer that joins later needs a new runner. */
   readonly onStopped: () => void;
 }
 
 export interface RunnerFigures {
-  /** Events that members hold. */
+  /** The number of events that consumers hold. */
   readonly inFlight: number;
   readonly members: readonly { readonly address: string; readonly inFlight: number }[];
+  readonly skipped: number;
 }
 
-/**
- * Hands a group's events to its members, on the stream's leader. Who holds what is in memory only: after a change of
- * the leader, whatever is not settled in the log comes again.
- */
+/** Finding expired leases takes a pass over all of them, so passes are at least this far apart per lease. */
+const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
+
+/** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
 export class Runner {
   private readonly options: RunnerOptions;
   private readonly lanes: Lanes;
   private readonly progress: ProgressKeeper;
-  private readonly members = new Set<Member>();
   private readonly leases: Leases;
-  /** Of events that are to come again. */
-  private readonly pauses = new Set<Timer>();
+  private readonly dispatcher: Dispatcher;
+  private readonly readAhead: ReadAhead;
+  /** Failures from before this runner, by key. */
+  private readonly failed: ReadonlyMap<number, FailedEvent>;
+  /** Events that are waiting for a retry. */
+  private readonly pauses = new Map<OpenEvent, Timer>();
   private readonly ending = new AbortController();
-  private known: number;
-  private timer: Timer | undefined;
+  private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
   private positionTimer: Timer | undefined;
-  /** Wakes the reading, which has stopped for want of room. */
-  private roomMade: () => void = () => undefined;
+  private idleTimer: Timer | undefined;
+  private isPaused: boolean;
   private isPlanned = false;
 
   constructor(options: RunnerOptions) {
-    const { group, firstDelivery } = options;
+    const { group, clock } = options;
     this.options = options;
     this.lanes = new Lanes(group.settings.order);
     this.progress = new ProgressKeeper(group, options.term, options.append);
-    this.leases = new Leases(firstDelivery);
-    this.known = group.position;
-    void this.feed();
+    this.leases = new Leases(options.firstDelivery);
+    const { lanes, leases, progress } = this;
+    this.dispatcher = new Dispatcher({ clock, lanes, leases, plan: () => this.plan() }, group.settings);
+    this.failed = new Map(group.failed.map((event) => [event[0], event]));
+    this.isPaused = group.isPaused === true;
+    this.readAhead = new ReadAhead({
+      ...{ lanes, progress, dispatcher: this.dispatcher, signal: this.ending.signal },
+      onRead: (events) => this.add(events),
+      onRemoved: (firstCounter) => this.skipBefore(firstCounter),
+      ...options,
+    });
   }
 
-  /** What the members hold. */
+  start(): void {
+    this.readAhead.run().catch((error: unknown) => this.stop(toFlotillaError(error)));
+    this.endWithoutMembers();
+  }
+
   get figures(): RunnerFigures {
-    const members = [...this.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
-    return { inFlight: this.leases.size, members };
+    const members = [...this.dispatcher.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
+    return { inFlight: this.leases.size, members, skipped: this.progress.totalSkipped };
   }
 
   join(port: MemberPort): Seat {
-    const member: Member = { port, inFlight: 0, credit: 0, unsentBytes: 0, isWaiting: false };
-    this.members.add(member);
+    const member = new Member(port);
+    this.dispatcher.members.add(member);
+    this.idleTimer?.cancel();
+    this.readAhead.wake();
     return {
       grant: (credit) => {
         member.credit = Math.min(member.credit + credit, LIMITS.groupMemberEvents);
@@ -90,152 +97,109 @@ export class Runner {
     };
   }
 
-  /** Every member is told why. What was not settled in the log is delivered again by whoever goes on. */
+  /** Call after records were applied. The filter, order and generation must be unchanged. */
+  update({ settings, isPaused = false }: ConsumerGroup): void {
+    const { dispatcher } = this;
+    this.readAhead.wake();
+    if (settings === dispatcher.settings && isPaused === this.isPaused) return;
+    dispatcher.settings = settings;
+    this.isPaused = isPaused;
+    for (const { port } of dispatcher.members) port.changed?.(settings.ackTimeoutMs);
+    this.plan();
+  }
+
+  /** Ends all memberships. The next runner redelivers the unsettled events. */
   stop(reason: FlotillaError): void {
     if (this.ending.signal.aborted) return;
     this.ending.abort();
     this.options.onStopped();
-    this.timer?.cancel();
-    this.positionTimer?.cancel();
+    for (const timer of [this.expiry?.timer, this.positionTimer, this.idleTimer, ...this.pauses.values()])
+      timer?.cancel();
+    this.dispatcher.stopDraining();
     this.options.memory.close();
-    for (const pause of this.pauses) pause.cancel();
-    this.roomMade();
-    for (const { port } of this.members) port.ended(reason);
-    this.members.clear();
+    this.readAhead.wake();
+    for (const { port } of this.dispatcher.members) port.ended(reason);
+    this.dispatcher.members.clear();
   }
 
-  // Events come in
-
-  /** Never rejects. */
-  private async feed(): Promise<void> {
-    const { read, group } = this.options;
-    const { signal } = this.ending;
-    const failed = new Map(group.failed.map((event) => [event[0], event]));
-    try {
-      while (!signal.aborted) {
-        const { events, replays, through, skipped } = await read(signal);
-        if (signal.aborted) return;
-        for (const event of events) {
-          event.first = this.known + 1;
-          this.known = event.counter;
-        }
-        const open = replays.concat(events);
-        this.progress.read(open, through, skipped);
-        for (const each of open) {
-          const failure = failed.size === 0 ? undefined : failed.get(each.key);
-          each.attempts = failure?.[1] ?? 0;
-          // What waits for its next attempt goes on doing so under another leader.
-          const pauseMs = failure === undefined ? 0 : pauseLeftMs(failure, this.options.clock);
-          if (this.lanes.add(each, pauseMs > 0)) this.againAfter(pauseMs, each);
-        }
-        this.plan();
-        this.planPosition();
-        while (this.isFull && !signal.aborted)
-          await new Promise<void>((resolve) => {
-            this.roomMade = resolve;
-          });
-      }
-    } catch (error) {
-      this.stop(toFlotillaError(error));
+  private add(events: readonly OpenEvent[]): void {
+    for (const open of events) {
+      const failure = this.failed.size === 0 ? undefined : this.failed.get(open.key);
+      if (failure !== undefined) open.history = DeliveryHistory.from(failure);
+      if (!this.lanes.add(open) || failure === undefined) continue;
+      // The clock of the leader that set the retry time may have been ahead.
+      const [, , retryMs, pauseMs] = failure;
+      this.againAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
     }
+    this.plan();
+    this.planPosition();
   }
 
-  private get isFull(): boolean {
-    return (
-      this.lanes.readyCount >= LIMITS.groupReadyEvents ||
-      this.progress.openCount >= LIMITS.groupEvents ||
-      this.options.memory.bytes >= LIMITS.groupBytes
-    );
-  }
-
-  // And go out
-
-  /** What one turn of the event loop brings goes out together. */
+  /** Everything that becomes ready in one turn of the event loop is sent together. */
   private plan(): void {
     if (this.isPlanned) return;
     this.isPlanned = true;
     this.options.clock.soon(() => {
       this.isPlanned = false;
-      if (!this.ending.signal.aborted) this.deliver();
+      if (this.ending.signal.aborted || this.isPaused) return;
+      this.dispatcher.dispatch();
+      this.readAhead.wake();
+      this.watch();
     });
   }
 
-  private deliver(): void {
-    const given = new Map<Member, OpenEvent[]>();
-    const { maxInFlight, maxInFlightPerMember } = this.options.group.settings;
-    let left = Math.min(maxInFlight - this.leases.size, this.lanes.readyCount);
-    // Neighbours go to the same member: their answers are then written down as one range.
-    const share = Math.ceil(left / this.members.size);
-    while (left > 0) {
-      const member = idlestOf(this.members, maxInFlightPerMember);
-      if (member === undefined) break;
-      const events = given.get(member) ?? [];
-      given.set(member, events);
-      for (let taken = 0; taken < share && left > 0 && roomOf(member, maxInFlightPerMember) > 0; taken++, left--) {
-        const open = present(this.lanes.next(), 'so many events are ready');
-        member.credit--;
-        member.inFlight++;
-        member.unsentBytes += open.size;
-        events.push(open);
-      }
-    }
-    for (const [member, events] of given) this.send(member, events);
-    if (!this.isFull) this.roomMade();
-    this.watch();
-  }
-
-  /** What goes together is numbered one by one, in the order of the stream. */
-  private send(member: Member, events: readonly OpenEvent[]): void {
-    const lease = { member, untilMs: this.options.clock.nowMs() + this.options.group.settings.ackTimeoutMs };
-    const deliveries = events
-      .toSorted((left, right) => left.counter - right.counter)
-      .map((open): Delivery => ({ id: this.leases.give(open, lease), attempt: open.attempts + 1, event: open.event }));
-    const goOn = (): void => {
-      member.isWaiting = false;
-      member.unsentBytes = 0;
-      if (this.lanes.hasNext) this.plan();
-    };
-    const taken = member.port.deliver(deliveries);
-    member.isWaiting = taken !== undefined;
-    if (taken === undefined) goOn();
-    else void taken.then(goOn);
-  }
-
-  // Until they are answered for
-
-  private async settle(
-    member: Member,
-    { acknowledged, refused, extended, batch, report }: Settlement,
-  ): Promise<Proposed | undefined> {
-    const nowMs = this.options.clock.nowMs();
-    if (hasDuplicates([...acknowledged, ...refused.map(({ id }) => id), ...extended]))
+  private async settle(member: Member, settlement: Settlement): Promise<Proposed | undefined> {
+    const { acknowledged, refused, extended, batch, report } = settlement;
+    const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
+    if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
-    const find = (id: number): OpenEvent => {
+    if (settlement.cancelsCredit === true) member.credit = 0;
+    if (member.lostInSilence > 0) this.plan();
+    member.lostInSilence = 0;
+    const expired: number[] = [];
+    const find = (id: number): OpenEvent | undefined => {
       const open = this.leases.get(id);
       if (open?.lease?.member === member && !open.isSettling) return open;
-      throw new FlotillaError(
-        'DELIVERY_EXPIRED',
-        `this consumer no longer holds delivery ${id}; the event will be redelivered`,
-      );
+      if (batch !== undefined)
+        throw new FlotillaError(
+          'DELIVERY_EXPIRED',
+          `this consumer no longer holds delivery ${id}; nothing was appended`,
+        );
+      expired.push(id);
+      return undefined;
     };
-    const settled = acknowledged.map(find);
+    const settled = acknowledged.map(find).filter((open) => open !== undefined);
     const failures = refused.map((refusal) => ({ open: find(refusal.id), refusal }));
-    for (const open of extended.map(find)) this.extend(open, nowMs);
-    const noted = failures.map(({ open, refusal }) => this.fail(open, refusal, report));
+    const held = new Set(settlement.held);
+    const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
+    for (const open of extended.map(find))
+      if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
+    this.watch();
+    member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
+    const refusing = Promise.all(failures.map(({ open, refusal }) => open && this.refuse(open, refusal, report)));
+    const [place] = await Promise.all([this.acknowledge(settled, settlement, refusing), refusing]);
+    if (expired.length > 0) throw new ExpiredDeliveries(expired);
+    return place;
+  }
+
+  private async acknowledge(
+    settled: readonly OpenEvent[],
+    { batch, report, refused }: Settlement,
+    refusing: Promise<unknown>,
+  ): Promise<Proposed | undefined> {
+    if (batch === undefined && settled.length === 0) return undefined;
     for (const open of settled) open.isSettling = true;
     const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
     let place: Proposed | undefined;
     try {
-      // They come first: once the batch is committed, nothing of its settlement may fail.
-      if (noted.length > 0) await Promise.all(noted);
-      if (batch !== undefined) place = await this.progress.noteWith(changes, batch);
-      else if (settled.length > 0) await this.progress.note(changes);
+      // Once a batch is committed, no other part of its settlement may fail.
+      if (batch !== undefined && refused.length > 0) await refusing;
+      if (batch === undefined) await this.progress.note(changes);
+      else place = await this.progress.noteWith(changes, batch);
     } catch (error) {
-      // They are still the member's: it may answer once more.
-      for (const open of settled) {
-        open.isSettling = false;
-        this.extend(open, this.options.clock.nowMs());
-      }
+      // The consumer keeps the events and may answer again.
+      for (const open of settled) open.isSettling = false;
+      this.renew(settled);
       throw error;
     }
     for (const open of settled) this.leases.end(open);
@@ -243,20 +207,19 @@ export class Runner {
     return place;
   }
 
-  private extend(open: OpenEvent, nowMs: number): void {
-    this.leases.extend(open, nowMs + this.options.group.settings.ackTimeoutMs);
+  private renew(events: readonly OpenEvent[]): void {
+    for (const open of events) this.leases.extend(open, this.dispatcher.newLease(leaseOf(open).member, true));
     this.watch();
   }
 
   private closed(settled: readonly OpenEvent[]): void {
     for (const open of settled) this.lanes.settled(open);
-    this.options.memory.changed(-weightOf(settled));
-    if (!this.isFull) this.roomMade();
+    this.readAhead.closed(settled);
     this.plan();
     this.planPosition();
   }
 
-  /** Without this, the lag of a group would count events that its filter leaves out until it selects one again. */
+  /** Without this, the lag would include events that the filter leaves out until it matches one again. */
   private planPosition(): void {
     if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.ending.signal.aborted) return;
     const again = (): void => {
@@ -265,102 +228,139 @@ export class Runner {
     };
     this.positionTimer = this.options.clock.after(LIMITS.groupPositionMs, () => {
       if (!this.progress.isAheadOfLog) again();
-      else void this.progress.note({ settled: [], failed: [], acknowledged: 0, parked: 0 }).then(again, again);
+      else void this.progress.flush().then(again, again);
     });
   }
 
-  /** An attempt has failed: the event comes again after a pause, or is parked. Resolves when that is committed. */
-  private fail(open: OpenEvent, { retryMs, parkedFor }: Omit<Refusal, 'id'>, report?: AttemptReport): Promise<void> {
-    const { settings } = this.options.group;
+  /** Resolves when the outcome is committed. */
+  private async refuse(open: OpenEvent, refusal: Refusal, report?: AttemptReport): Promise<void> {
+    const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
+    const { member } = leaseOf(open);
     this.leases.end(open);
-    // Others may have waited for its place.
-    if (this.lanes.hasNext) this.plan();
-    open.attempts++;
-    const isLast = open.attempts >= settings.maxDeliveries && report?.pausedFor === undefined;
-    if (parkedFor !== undefined || isLast)
-      return this.park(open, parkedFor ?? `not acknowledged in ${open.attempts} attempts`, report);
-    const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (open.attempts - 1));
-    const pauseMs = retryMs ?? backoffMs;
-    const failed: FailedEvent = [open.key, open.attempts, this.options.clock.utcMs() + pauseMs, pauseMs];
-    const noted = this.progress.note({ settled: [], failed: [failed], acknowledged: 0, parked: 0, report });
+    this.plan();
+    const history = open.requireHistory();
+    history.lastMember = member;
+    // A consumer that cannot start an isolated event must get time for other work before it is drained again.
+    if (refusal.isReleased === true)
+      return this.againAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
+    history.failures++;
+    history.batchLimit = undefined;
+    if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
+    if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
+      await this.park(open, refusal.parkedFor ?? history.parkingReason, report);
+    else
+      await this.retry(
+        open,
+        refusal.retryMs ?? Math.min(backoffMaxMs, backoffMs * 2 ** (history.failures - 1)),
+        report,
+      );
+  }
+
+  private lose(lost: readonly OpenEvent[], cause: LossCause): void {
+    if (lost.length === 0) return;
+    const charged = endLostLeases(this.leases, lost, cause);
+    for (const open of lost) {
+      const { failures, parkingReason } = open.requireHistory();
+      const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;
+      // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
+      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(() => undefined);
+    }
+    this.plan();
+  }
+
+  private retry(open: OpenEvent, pauseMs: number, report?: AttemptReport): Promise<void> {
+    const failed = [open.requireHistory().toFailedEvent(open.key, this.options.clock.utcMs(), pauseMs)];
+    const noted = this.progress.note({ ...NO_CHANGES, failed, retried: open, report });
     this.againAfter(pauseMs, open);
     return noted;
   }
 
-  /** Its member has left, or has not answered in time. */
-  private expire(open: OpenEvent): void {
-    this.fail(open, { retryMs: 0 }).catch(() => {
-      // The event comes again all the same; the next leader counts one attempt less.
-    });
-  }
-
   private againAfter(pauseMs: number, open: OpenEvent): void {
     if (this.ending.signal.aborted) return;
-    const pause = this.options.clock.after(pauseMs, () => {
-      this.pauses.delete(pause);
-      this.lanes.again(open);
+    const again = (): void => {
+      this.pauses.delete(open);
+      this.dispatcher.again(open);
       this.plan();
-    });
-    this.pauses.add(pause);
+    };
+    if (open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], []);
+    else if (pauseMs <= 0) again();
+    else this.pauses.set(open, this.options.clock.after(pauseMs, again));
   }
 
-  /** Its copy is in the stream exactly where the group is done with it. */
+  /** The copy is appended atomically with the progress. */
   private async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
-    const copy = parkedCopy(this.options.group.name, open, reason);
+    const body = parkedCopy(this.options.group.name, open, reason);
     try {
-      await this.progress.noteWith(
-        { settled: [open], failed: [], acknowledged: 0, parked: 1, report },
-        { body: copy, isOwn: true },
-      );
+      await this.progress.noteWith({ ...NO_CHANGES, settled: [open], parked: 1, report }, { body, isOwn: true });
       this.closed([open]);
     } catch (error) {
-      // Too much waits, or the disk is full: the event is as it was.
-      this.againAfter(this.options.group.settings.backoffMaxMs, open);
+      // The log is overloaded or the disk is full.
+      this.againAfter(this.dispatcher.settings.backoffMaxMs, open);
       throw error;
     }
   }
 
+  /** Drops the events that retention has removed. Those that consumers hold may still be settled. */
+  private skipBefore(firstCounter: number): void {
+    const isRemoved = ({ key }: OpenEvent): boolean => key < firstCounter;
+    const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
+    const paused = [...this.pauses.keys()].filter(isRemoved);
+    for (const open of paused) {
+      this.pauses.get(open)?.cancel();
+      this.pauses.delete(open);
+    }
+    this.skip(paused.concat(this.dispatcher.takeReady(isRemoved)), waiting);
+  }
+
+  private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[]): void {
+    const events = heads.concat(waiting);
+    this.progress.pass({ events, skipped: events.length });
+    this.readAhead.closed(waiting);
+    this.closed(heads);
+    // Progress counts toward `maxBytes`, so writing it now could remove more events, and so on without end.
+    if (this.progress.hasUncommittedPasses && this.options.log.group.state.machine.settings?.maxBytes === undefined)
+      this.progress.flush().catch(() => undefined);
+  }
+
   private leave(member: Member): void {
-    if (!this.members.delete(member)) return;
-    for (const open of this.leases.endingBy(Number.POSITIVE_INFINITY))
-      if (open.lease?.member === member && !open.isSettling) this.expire(open);
+    if (!this.dispatcher.members.delete(member)) return;
+    const held = this.leases.all().filter((open) => open.lease?.member === member && !open.isSettling);
+    this.lose(held, 'disconnect');
     this.plan();
     this.endWithoutMembers();
   }
 
-  /** What it holds in memory would wait for nobody. Members that are only on their way to another node come back. */
+  /** Frees the memory of an abandoned group. The delay lets consumers reconnect. */
   private endWithoutMembers(): void {
-    if (this.members.size > 0) return;
-    this.options.clock.after(LIMITS.abandonedGroupMs, () => {
-      if (this.members.size > 0 || this.ending.signal.aborted) return;
+    if (this.dispatcher.members.size > 0) return;
+    this.idleTimer = this.options.clock.after(LIMITS.abandonedGroupMs, () => {
       if (this.leases.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
       else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
     });
   }
 
-  /** Takes back what was not answered for in time. */
+  /** Sets the timer for the first lease that can expire. */
   private watch(): void {
-    if (this.timer !== undefined || this.leases.size === 0) return;
     const { clock } = this.options;
-    this.timer = clock.after(Math.max(0, this.leases.firstEndMs - clock.nowMs()), () => {
-      this.timer = undefined;
-      if (!this.ending.signal.aborted) this.takeBack(clock.nowMs());
+    const { firstEndMs: endMs, size } = this.leases;
+    if (size === 0 || this.ending.signal.aborted || (this.expiry !== undefined && this.expiry.endMs <= endMs)) return;
+    this.expiry?.timer.cancel();
+    const timer = clock.after(Math.max(Math.floor(size * EXPIRY_PAUSE_MS_PER_LEASE), endMs - clock.nowMs()), () => {
+      this.expiry = undefined;
+      this.takeBack(clock.nowMs());
     });
+    this.expiry = { timer, endMs };
   }
 
   private takeBack(nowMs: number): void {
-    for (const open of this.leases.endingBy(nowMs)) {
-      // What is on its way into the log is not over before it is there.
-      if (open.isSettling) this.extend(open, nowMs);
-      else this.expire(open);
-    }
-    this.watch();
+    const ending = this.leases.endingBy(nowMs);
+    const lost = ending.filter(({ isSettling }) => !isSettling);
+    for (const member of new Set(lost.map((open) => leaseOf(open).member)))
+      member.port.expired?.(lost.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open)));
+    this.lose(lost, 'timeout');
+    // A lease does not end while its acknowledgement is being committed.
+    this.renew(ending.filter(({ isSettling }) => isSettling));
   }
-}
-
-/** Never more than the whole pause: the clock that has planned its end may have been years ahead. */
-function pauseLeftMs([, , retryMs, pauseMs]: FailedEvent, clock: Clock): number {
-  return Math.min(retryMs - clock.utcMs(), pauseMs);
 }
 
 /** Answers nearly always come in the order of their deliveries. */

@@ -1,7 +1,25 @@
 import type { Work } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
-import { batchesOf, eventIn, type Filter, openingStoredBatch, positionsOf, selectingEvents } from '../../wire/index.js';
+import { type Event, NAME_END } from '../../event/index.js';
+import {
+  batchesOf,
+  compileStoredFilter,
+  eventIn,
+  type Filter,
+  type FilterTerms,
+  openingStoredBatch,
+  positionsOf,
+  selectingEvents,
+} from '../../wire/index.js';
 import type { LogMatches } from '../ports.js';
+
+/** Compiles a consumer group's filter, optionally narrowed to one namespace. */
+export function groupFilter(terms: FilterTerms, only?: string): Filter {
+  const filter = compileStoredFilter(terms);
+  if (only === undefined) return filter;
+  const isWanted = filter.namespaces.matches(only);
+  const matches = (name: string): boolean => isWanted && name === only;
+  return { ...filter, namespaces: { prefixes: [only + NAME_END], names: [only], matches } };
+}
 
 /** The events behind a counter that a filter selects, in order. */
 export function selected(found: LogMatches, filter: Filter, afterCounter: number): Work<Event[]> {

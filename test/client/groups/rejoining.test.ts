@@ -22,6 +22,10 @@ const GROUP: proto.Group = {
   },
   generation: 1,
   lag: 1,
+  backlog: 1,
+  backlogAgeMs: 0,
+  backlogComplete: true,
+  backlogCountedThrough: 1,
   inFlight: 0,
   members: [],
   acknowledged: 0,
@@ -89,14 +93,22 @@ test('a member gets its events by way of a third node when the leader and anothe
         const { leaderOnly } = request.value;
         joins.push(leaderOnly);
         if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
-        void stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '' });
+        void stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '', tracksLeases: false });
         const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
-        return stream.send({ response: { $case: 'deliveries', value: { deliveries } }, incarnation: '' });
+        return stream.send({
+          response: { $case: 'deliveries', value: { deliveries } },
+          incarnation: '',
+          tracksLeases: false,
+        });
       }
       if (request?.$case !== 'settlement') return undefined;
       const { requestId, answers } = request.value;
       done.push(...answers.map(({ deliveryId }) => deliveryId));
-      return stream.send({ response: { $case: 'settled', value: { requestId, outcome: undefined } }, incarnation: '' });
+      return stream.send({
+        response: { $case: 'settled', value: { requestId, outcome: undefined, expiredIds: [] } },
+        incarnation: '',
+        tracksLeases: false,
+      });
     });
   });
   const client = clientOf(context, address, `127.0.0.1:${leaderPort}`, `127.0.0.1:${deadPort}`);
@@ -119,7 +131,7 @@ test('a member that joins again asks for the incarnation that it had, and ends w
     await stream.receive(async ({ request }) => {
       if (request?.$case !== 'join') return;
       if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'created anew');
-      await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: 'first' });
+      await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: 'first', tracksLeases: false });
       throw new FlotillaError('SHUTTING_DOWN', 'the stream is deleted');
     });
   });
@@ -146,7 +158,7 @@ test('a member that has stayed with one node knows of those that came later', as
     async (stream, call) => {
       call.sendHeaders();
       if (members.length === 0) {
-        await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '' });
+        await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '', tracksLeases: false });
         await until('the new connection has asked for the members', () => questions > 0);
         members = [later];
         context.mock.timers.tick(10_000);

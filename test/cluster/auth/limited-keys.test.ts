@@ -76,7 +76,14 @@ test('an API key for a part of everything', async (context) => {
         security: channelSecurity({ authorities: [ca], apiKey }),
       });
       const call = client.duplex('consume');
-      const join = { stream: 'jobs', group: 'workers', leaderOnly: false, packed: false, incarnation: '' };
+      const join = {
+        stream: 'jobs',
+        group: 'workers',
+        leaderOnly: false,
+        tracksLeases: false,
+        packed: false,
+        incarnation: '',
+      };
       const append = { stream: '', events: [newEvent({ namespace: '/answer' })], conditions: [] };
       const outcome = new Promise((resolve, reject) => {
         const onResponse = ({ response }: proto.ConsumeResponse): void => {
@@ -84,7 +91,12 @@ test('an API key for a part of everything', async (context) => {
           if (response?.$case !== 'deliveries') return;
           const [{ deliveryId = 0 } = {}] = response.value.deliveries;
           const answers = [{ deliveryId, more: 0, outcome: { $case: 'done', value: true } as const }];
-          const value = { requestId: '1', answers, append: { ...append, packed: undefined, producer: undefined } };
+          const value = {
+            cancelCredit: false,
+            requestId: '1',
+            answers,
+            append: { ...append, packed: undefined, producer: undefined },
+          };
           void call.send({ request: { $case: 'settlement', value }, credit: 0 });
         };
         call.receive(onResponse).catch(reject);

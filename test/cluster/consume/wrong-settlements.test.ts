@@ -25,7 +25,10 @@ async function hear(
   const call = client.duplex('consume');
   const heard: string[] = [];
   void call.send({
-    request: { $case: 'join', value: { stream: '', group, leaderOnly: false, packed: false, incarnation: '' } },
+    request: {
+      $case: 'join',
+      value: { stream: '', group, leaderOnly: false, packed: false, tracksLeases: false, incarnation: '' },
+    },
     credit: 1,
   });
   try {
@@ -41,6 +44,7 @@ async function hear(
           $case: 'settlement',
           value: {
             requestId,
+            cancelCredit: false,
             answers: outcomes.map((outcome) => ({ deliveryId, more: 0, outcome })),
             append: stream === undefined ? undefined : appendTo(stream),
           },

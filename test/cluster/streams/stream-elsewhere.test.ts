@@ -178,7 +178,7 @@ async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promis
       void call.send({
         request: {
           $case: 'join',
-          value: { stream, group: 'billing', leaderOnly: true, packed: false, incarnation: '' },
+          value: { stream, group: 'billing', leaderOnly: true, tracksLeases: false, packed: false, incarnation: '' },
         },
         credit: 0,
       });

@@ -121,7 +121,14 @@ test(
     const groups = new RpcClient(proto.GroupServiceDefinition, cluster.node(1).address);
     const member = groups.duplex('consume');
     context.after(() => groups.close());
-    const value = { stream: 'twice', group: 'billing', leaderOnly: false, packed: false, incarnation };
+    const value = {
+      stream: 'twice',
+      group: 'billing',
+      leaderOnly: false,
+      tracksLeases: false,
+      packed: false,
+      incarnation,
+    };
     void member.send({ request: { $case: 'join', value }, credit: 1 });
     await assert.rejects(
       member.receive(() => assert.fail('it has joined')),

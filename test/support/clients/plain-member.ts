@@ -51,7 +51,7 @@ export class PlainMember {
       const call = this.client.duplex('consume');
       this.call = call;
       const { stream = '', group } = this.options;
-      const join = { stream, group, leaderOnly: false, packed: false, incarnation: '' };
+      const join = { stream, group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' };
       void call.send({ request: { $case: 'join', value: join }, credit: 0 });
       // Nobody has to wait for the answer.
       void call.send({ request: undefined, credit: this.options.credit ?? 100 });
@@ -81,7 +81,13 @@ export class PlainMember {
       const settlement = answer(delivery);
       if (settlement === undefined) continue;
       const done = { deliveryId: delivery.deliveryId, more: 0, outcome: { $case: 'done', value: true } } as const;
-      const value = { requestId: String(++this.lastRequest), answers: [done], append: undefined, ...settlement };
+      const value = {
+        cancelCredit: false,
+        requestId: String(++this.lastRequest),
+        answers: [done],
+        append: undefined,
+        ...settlement,
+      };
       void call.send({ request: { $case: 'settlement', value }, credit: 0 });
       answered++;
     }

@@ -103,6 +103,10 @@ export interface Group {
   parked: number;
   skipped: number;
   redelivered: number;
+  backlog: number;
+  backlogAgeMs: number;
+  backlogComplete: boolean;
+  backlogCountedThrough: number;
 }
 
 export interface GroupMember {
@@ -165,25 +169,32 @@ export interface JoinGroup {
   leaderOnly: boolean;
   packed: boolean;
   incarnation: string;
+  tracksLeases: boolean;
 }
 
 export interface Settlement {
   requestId: string;
   answers: Answer[];
   append: AppendRequest | undefined;
+  cancelCredit: boolean;
 }
 
 export interface Answer {
   deliveryId: number;
   more: number;
-  outcome: { $case: "done"; value: boolean } | { $case: "retry"; value: Retry } | { $case: "park"; value: string } | {
-    $case: "extend";
-    value: boolean;
-  } | undefined;
+  outcome:
+    | { $case: "done"; value: boolean }
+    | { $case: "retry"; value: Retry }
+    | { $case: "park"; value: string }
+    | { $case: "extend"; value: boolean }
+    | { $case: "release"; value: boolean }
+    | { $case: "hold"; value: boolean }
+    | undefined;
 }
 
 export interface Retry {
   afterMs: number;
+  error: string;
 }
 
 export interface ConsumeResponse {
@@ -192,8 +203,15 @@ export interface ConsumeResponse {
     | { $case: "deliveries"; value: DeliveryList }
     | { $case: "settled"; value: Settled }
     | { $case: "packed"; value: PackedDeliveries }
+    | { $case: "expired"; value: ExpiredDeliveries }
+    | { $case: "ackTimeoutMs"; value: number }
     | undefined;
   incarnation: string;
+  tracksLeases: boolean;
+}
+
+export interface ExpiredDeliveries {
+  deliveryIds: number[];
 }
 
 export interface PackedDeliveries {
@@ -214,6 +232,7 @@ export interface Delivery {
 export interface Settled {
   requestId: string;
   outcome: { $case: "receipt"; value: Receipt } | { $case: "failure"; value: Failure } | undefined;
+  expiredIds: number[];
 }
 
 function createBaseGroupSettings(): GroupSettings {
@@ -1081,6 +1100,10 @@ function createBaseGroup(): Group {
     parked: 0,
     skipped: 0,
     redelivered: 0,
+    backlog: 0,
+    backlogAgeMs: 0,
+    backlogComplete: false,
+    backlogCountedThrough: 0,
   };
 }
 
@@ -1115,6 +1138,18 @@ export const Group: MessageFns<Group> = {
     }
     if (message.redelivered !== 0) {
       writer.uint32(80).int64(message.redelivered);
+    }
+    if (message.backlog !== 0) {
+      writer.uint32(88).int64(message.backlog);
+    }
+    if (message.backlogAgeMs !== 0) {
+      writer.uint32(96).int64(message.backlogAgeMs);
+    }
+    if (message.backlogComplete !== false) {
+      writer.uint32(104).bool(message.backlogComplete);
+    }
+    if (message.backlogCountedThrough !== 0) {
+      writer.uint32(112).int64(message.backlogCountedThrough);
     }
     return writer;
   },
@@ -1210,6 +1245,38 @@ export const Group: MessageFns<Group> = {
             }
 
             message.redelivered = longToNumber(reader.int64());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.backlog = longToNumber(reader.int64());
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.backlogAgeMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.backlogComplete = reader.bool();
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.backlogCountedThrough = longToNumber(reader.int64());
             continue;
           }
         }
@@ -1851,7 +1918,7 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
 };
 
 function createBaseJoinGroup(): JoinGroup {
-  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: "" };
+  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: "", tracksLeases: false };
 }
 
 export const JoinGroup: MessageFns<JoinGroup> = {
@@ -1870,6 +1937,9 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
+    }
+    if (message.tracksLeases !== false) {
+      writer.uint32(48).bool(message.tracksLeases);
     }
     return writer;
   },
@@ -1927,6 +1997,14 @@ export const JoinGroup: MessageFns<JoinGroup> = {
             message.incarnation = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.tracksLeases = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1941,7 +2019,7 @@ export const JoinGroup: MessageFns<JoinGroup> = {
 };
 
 function createBaseSettlement(): Settlement {
-  return { requestId: "0", answers: [], append: undefined };
+  return { requestId: "0", answers: [], append: undefined, cancelCredit: false };
 }
 
 export const Settlement: MessageFns<Settlement> = {
@@ -1954,6 +2032,9 @@ export const Settlement: MessageFns<Settlement> = {
     }
     if (message.append !== undefined) {
       AppendRequest.encode(message.append, writer.uint32(26).fork()).join();
+    }
+    if (message.cancelCredit !== false) {
+      writer.uint32(32).bool(message.cancelCredit);
     }
     return writer;
   },
@@ -1995,6 +2076,14 @@ export const Settlement: MessageFns<Settlement> = {
             message.append = AppendRequest.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.cancelCredit = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2032,6 +2121,12 @@ export const Answer: MessageFns<Answer> = {
         break;
       case "extend":
         writer.uint32(40).bool(message.outcome.value);
+        break;
+      case "release":
+        writer.uint32(56).bool(message.outcome.value);
+        break;
+      case "hold":
+        writer.uint32(64).bool(message.outcome.value);
         break;
     }
     return writer;
@@ -2098,6 +2193,22 @@ export const Answer: MessageFns<Answer> = {
             message.outcome = { $case: "extend", value: reader.bool() };
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.outcome = { $case: "release", value: reader.bool() };
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.outcome = { $case: "hold", value: reader.bool() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2112,13 +2223,16 @@ export const Answer: MessageFns<Answer> = {
 };
 
 function createBaseRetry(): Retry {
-  return { afterMs: 0 };
+  return { afterMs: 0, error: "" };
 }
 
 export const Retry: MessageFns<Retry> = {
   encode(message: Retry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.afterMs !== 0) {
       writer.uint32(8).uint64(message.afterMs);
+    }
+    if (message.error !== "") {
+      writer.uint32(18).string(message.error);
     }
     return writer;
   },
@@ -2144,6 +2258,14 @@ export const Retry: MessageFns<Retry> = {
             message.afterMs = longToNumber(reader.uint64());
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2158,7 +2280,7 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined, incarnation: "" };
+  return { response: undefined, incarnation: "", tracksLeases: false };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -2176,9 +2298,18 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
       case "packed":
         PackedDeliveries.encode(message.response.value, writer.uint32(34).fork()).join();
         break;
+      case "expired":
+        ExpiredDeliveries.encode(message.response.value, writer.uint32(50).fork()).join();
+        break;
+      case "ackTimeoutMs":
+        writer.uint32(56).int64(message.response.value);
+        break;
     }
     if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
+    }
+    if (message.tracksLeases !== false) {
+      writer.uint32(64).bool(message.tracksLeases);
     }
     return writer;
   },
@@ -2228,6 +2359,22 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             message.response = { $case: "packed", value: PackedDeliveries.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.response = { $case: "expired", value: ExpiredDeliveries.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.response = { $case: "ackTimeoutMs", value: longToNumber(reader.int64()) };
+            continue;
+          }
           case 5: {
             if (tag !== 42) {
               break;
@@ -2235,6 +2382,74 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
 
             message.incarnation = reader.string();
             continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.tracksLeases = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseExpiredDeliveries(): ExpiredDeliveries {
+  return { deliveryIds: [] };
+}
+
+export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
+  encode(message: ExpiredDeliveries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.deliveryIds.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.deliveryIds) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExpiredDeliveries {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpiredDeliveries();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.deliveryIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.deliveryIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2421,7 +2636,7 @@ export const Delivery: MessageFns<Delivery> = {
 };
 
 function createBaseSettled(): Settled {
-  return { requestId: "0", outcome: undefined };
+  return { requestId: "0", outcome: undefined, expiredIds: [] };
 }
 
 export const Settled: MessageFns<Settled> = {
@@ -2436,6 +2651,13 @@ export const Settled: MessageFns<Settled> = {
       case "failure":
         Failure.encode(message.outcome.value, writer.uint32(26).fork()).join();
         break;
+    }
+    if (message.expiredIds.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.expiredIds) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -2476,6 +2698,24 @@ export const Settled: MessageFns<Settled> = {
 
             message.outcome = { $case: "failure", value: Failure.decode(reader, reader.uint32()) };
             continue;
+          }
+          case 4: {
+            if (tag === 32) {
+              message.expiredIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.expiredIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

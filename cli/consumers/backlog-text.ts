@@ -1,0 +1,11 @@
+import type { GroupInfo } from '../../src/client/index.js';
+
+type Backlog = Pick<GroupInfo, 'backlog' | 'backlogAgeMs' | 'backlogComplete' | 'backlogCountedThrough'>;
+
+export function backlogText({ backlog, backlogComplete, backlogCountedThrough }: Backlog): string {
+  return backlogComplete ? String(backlog) : `${backlog}+ (counted through event ${backlogCountedThrough})`;
+}
+
+export function backlogAgeText({ backlog, backlogAgeMs }: Backlog): string {
+  return backlog === 0 ? '-' : `${Math.floor(backlogAgeMs / 1000)}s`;
+}

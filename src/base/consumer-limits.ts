@@ -1,0 +1,20 @@
+/** Limits of consumer groups and their workers. */
+export const CONSUMER_LIMITS = {
+  /** The memory that a consumer group may use even when others have taken the node's shared budget. */
+  groupReserveBytes: 128 * 1024,
+  /** A full consumer group defers its longest namespaces after consumers have been idle for this long. */
+  groupDeferMs: 100,
+  deferredNamespaces: 8192,
+  /** A consumer that tracks leases enforces the ack timeout itself. The leader waits this much longer. */
+  leaseGraceMs: 500,
+  /** How long a request, a scrape and retention wait for events to be counted. */
+  backlogWaitMs: 500,
+  backlogScrapeMs: 200,
+  skipCountMs: 500,
+  /** Concurrent log reads for counting, per node. */
+  backlogReads: 4,
+  /** The default time that handlers get to finish when their client is closed. */
+  workerCloseMs: 2000,
+  /** How long a stopping worker waits for the leader to confirm its last answers. */
+  workerLeaveMs: 5000,
+} as const;

@@ -1,0 +1,212 @@
+import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
+import type { Delivered } from './delivery.js';
+import type { GroupInfo } from './group-info.js';
+import { Job } from './job.js';
+import { leaseExpired, type Membership } from './membership.js';
+
+export interface JobQueueOptions {
+  readonly concurrency: number;
+  /** The number of events that may wait for a free slot. */
+  readonly prefetch: number;
+  /** Calls the handler. Returns true if it is still running; `finished` must then be called later. */
+  readonly start: (job: Job) => boolean;
+}
+
+/** Handlers that finish sooner need no message about their start. */
+const START_REPORT_MS = 5;
+/** How long an event waits for an earlier handler of its namespace before other workers get a chance. */
+const BLOCKED_MS = 1000;
+/** The part of the leader's grace period that may be used up before a handler starts, and after it times out. */
+const SLACK_MS = LIMITS.leaseGraceMs / 2;
+
+/** A worker's waiting and running jobs, across connections. A handler keeps its slot and namespace until it returns. */
+export class JobQueue {
+  private readonly options: JobQueueOptions;
+  private membership: Membership | undefined;
+  private order: GroupInfo['order'] = 'namespace';
+  /** Limited by the credit that the worker grants. */
+  private readonly waiting = new BoundedQueue<Job>(Number.POSITIVE_INFINITY);
+  /** Jobs that must not overlap with a running one. They take no slot. */
+  private readonly blocked: Job[] = [];
+  private readonly running = new Set<Job>();
+  /** The number of running jobs per key. It exceeds 1 only after the order was changed. */
+  private readonly busy = new Map<string, number>();
+  private isRenewing = false;
+  /** Prefetched events have waited too long, so prefetching is off until a handler returns. */
+  private isStalled = false;
+  private isStopping = false;
+  private timer: NodeJS.Timeout | undefined;
+  private timerMs = Number.POSITIVE_INFINITY;
+
+  constructor(options: JobQueueOptions) {
+    this.options = options;
+  }
+
+  get isIdle(): boolean {
+    return this.running.size === 0;
+  }
+
+  joined(membership: Membership, order: GroupInfo['order']): void {
+    this.membership = membership;
+    this.order = order;
+    this.busy.clear();
+    for (const job of this.running) this.countBusy(job, 1);
+    this.proceed();
+  }
+
+  add(deliveries: readonly Delivered[], membership: Membership): void {
+    const nowMs = performance.now();
+    const confirmedMs = membership.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
+    const dueMs = nowMs + membership.ackTimeoutMs / 2;
+    for (const delivered of deliveries) this.waiting.push(new Job(delivered, membership, confirmedMs, dueMs));
+    this.checkAt(dueMs);
+    this.proceed();
+  }
+
+  finished(job: Job): void {
+    this.running.delete(job);
+    this.countBusy(job, -1);
+    this.isStalled = false;
+    if (this.blocked.length > 0 && !this.busy.has(this.keyOf(job)))
+      for (const each of this.blocked.splice(0)) this.waiting.push(each);
+    this.proceed();
+  }
+
+  /** These leases have ended, or all of them if `ids` is absent. */
+  lose(reason: FlotillaError, ids?: ReadonlySet<number>): void {
+    const isLost = ({ delivered }: Job): boolean => ids?.has(delivered.id) ?? true;
+    this.takeUnstarted(isLost);
+    for (const job of this.running) if (job.answer !== 'confirmed' && isLost(job)) job.lose(reason);
+    this.proceed();
+  }
+
+  /** Starts no more handlers. */
+  stop(): void {
+    this.isStopping = true;
+    this.proceed();
+  }
+
+  /** Returns all events and aborts the handlers that are still running. */
+  abandon(): void {
+    const reason = new FlotillaError('DELIVERY_EXPIRED', 'the worker stopped before the handler finished');
+    for (const job of [...this.takeUnstarted(() => true), ...this.running]) {
+      job.release();
+      job.lose(reason);
+    }
+    clearTimeout(this.timer);
+    this.timerMs = Number.NEGATIVE_INFINITY;
+  }
+
+  private proceed(): void {
+    const { concurrency, prefetch } = this.options;
+    while (this.running.size < concurrency && !this.isRenewing && !this.isStopping) {
+      const job = this.waiting.peek();
+      if (job === undefined) break;
+      const nowMs = performance.now();
+      const { tracksLeases, ackTimeoutMs } = job.membership;
+      const slackMs = tracksLeases ? SLACK_MS : Math.min(SLACK_MS, 1 + ackTimeoutMs / 10);
+      if (nowMs - job.confirmedMs > slackMs) void this.renew(job.membership);
+      else this.startNext(job, nowMs);
+    }
+    if (!this.isStopping)
+      this.membership?.want(concurrency + (this.isStalled ? 0 : prefetch) - this.running.size - this.waiting.length);
+    else if (this.membership?.tracksLeases === true) for (const job of this.takeUnstarted(() => true)) job.release();
+  }
+
+  private startNext(job: Job, nowMs: number): void {
+    this.waiting.shift();
+    if (this.busy.size > 0 && this.busy.has(this.keyOf(job))) {
+      if (job.membership.tracksLeases) job.dueMs = Math.min(job.dueMs, nowMs + BLOCKED_MS);
+      this.blocked.push(job);
+      this.checkAt(job.dueMs);
+      return;
+    }
+    job.dueMs = nowMs + job.membership.ackTimeoutMs;
+    if (!this.options.start(job)) return;
+    this.running.add(job);
+    this.countBusy(job, 1);
+    this.checkAt(nowMs + START_REPORT_MS);
+  }
+
+  /** Renews the leases of waiting jobs, so that a handler has its whole timeout even if it blocks the process. */
+  private async renew(membership: Membership): Promise<void> {
+    this.isRenewing = true;
+    const jobs = this.waiting.drain();
+    for (const job of jobs) this.waiting.push(job);
+    const [result] = jobs.map(({ delivered }) => membership.answer('hold', delivered.id));
+    const failures = await result;
+    this.takeUnstarted(({ delivered }) => failures?.has(delivered.id) === true);
+    const nowMs = performance.now();
+    for (const job of jobs) job.confirmedMs = nowMs;
+    this.isRenewing = false;
+    this.proceed();
+  }
+
+  private checkAt(timeMs: number): void {
+    if (timeMs >= this.timerMs) return;
+    clearTimeout(this.timer);
+    this.timerMs = timeMs;
+    this.timer = setTimeout(() => this.check(), Math.max(1, Math.ceil(timeMs - performance.now())));
+  }
+
+  private check(): void {
+    this.timerMs = Number.POSITIVE_INFINITY;
+    const nowMs = performance.now();
+    for (const job of this.running) this.checkRunning(job, nowMs);
+    for (const job of this.takeUnstarted((each) => !this.keepsWaiting(each, nowMs))) {
+      job.release();
+      this.isStalled = true;
+    }
+    this.proceed();
+  }
+
+  private checkRunning(job: Job, nowMs: number): void {
+    const { membership, delivered } = job;
+    if (job.lost !== undefined || job.answer === 'confirmed') return;
+    if (job.answer === 'sent') job.dueMs = Math.max(job.dueMs, nowMs + SLACK_MS);
+    if (nowMs < job.dueMs) {
+      if (!job.isStartReported && job.isOpen) void membership.answer('extend', delivered.id);
+      job.isStartReported = true;
+      this.checkAt(job.dueMs);
+    } else if (nowMs - job.dueMs > SLACK_MS) {
+      // Another handler may have blocked the process. The leader decides which event is to blame.
+      job.lose(leaseExpired());
+    } else {
+      const error = `the handler did not finish within ${membership.ackTimeoutMs} ms`;
+      membership.refuse(delivered.id, { afterMs: 1, error }).catch(() => undefined);
+      job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; raise ackTimeoutMs or call extend()`));
+    }
+  }
+
+  private keepsWaiting(job: Job, nowMs: number): boolean {
+    const { membership, delivered } = job;
+    if (nowMs >= job.dueMs) {
+      // A node of release ad8c9e0 charges an attempt for a returned event, so it is kept unless a handler hangs.
+      if (membership.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
+      void membership.answer('hold', delivered.id);
+      job.dueMs = nowMs + membership.ackTimeoutMs / 2;
+    }
+    this.checkAt(job.dueMs);
+    return true;
+  }
+
+  private takeUnstarted(matches: (job: Job) => boolean): Job[] {
+    const taken: Job[] = [];
+    for (const job of this.waiting.drain()) (matches(job) ? taken : this.waiting).push(job);
+    for (const job of this.blocked.splice(0)) (matches(job) ? taken : this.blocked).push(job);
+    return taken;
+  }
+
+  /** Jobs with the same key must not run at the same time. */
+  private keyOf({ delivered: { event } }: Job): string {
+    if (this.order === 'all') return '';
+    return this.order === 'namespace' ? event.namespace : event.id;
+  }
+
+  private countBusy(job: Job, change: number): void {
+    const key = this.keyOf(job);
+    const count = (this.busy.get(key) ?? 0) + change;
+    if (count === 0) this.busy.delete(key);
+    else this.busy.set(key, count);
+  }
+}

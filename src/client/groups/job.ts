@@ -1,0 +1,107 @@
+import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import type { AppendOptions } from '../produce/append-options.js';
+import type { EventInput } from '../produce/event-input.js';
+import type { Receipt } from '../produce/receipt.js';
+import type { Answers, Delivered, Refusal } from './delivery.js';
+import { leaseExpired, type Membership } from './membership.js';
+
+/** A worker's record of one delivery, from its arrival until its handler returns. */
+export class Job implements Answers {
+  readonly delivered: Delivered;
+  readonly membership: Membership;
+  /** When the lease was last known to be fresh. */
+  confirmedMs: number;
+  /** When a running job times out, or a waiting one is returned. */
+  dueMs: number;
+  isStartReported = false;
+  /** Why the lease has ended. */
+  lost: FlotillaError | undefined = undefined;
+  /** The state of the handler's own answer. */
+  answer: 'none' | 'sent' | 'confirmed' = 'none';
+  private acknowledged: Promise<unknown> | undefined = undefined;
+  private controller: AbortController | undefined = undefined;
+
+  constructor(delivered: Delivered, membership: Membership, confirmedMs: number, dueMs: number) {
+    this.delivered = delivered;
+    this.membership = membership;
+    this.confirmedMs = confirmedMs;
+    this.dueMs = dueMs;
+  }
+
+  /** Created on first use, because it costs more than the rest of a delivery. */
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.lost !== undefined) this.controller.abort(this.lost);
+    return this.controller.signal;
+  }
+
+  get isOpen(): boolean {
+    return this.lost === undefined && this.answer === 'none';
+  }
+
+  lose(reason: FlotillaError): void {
+    this.lost ??= reason;
+    this.controller?.abort(this.lost);
+  }
+
+  /** Returns the event without using up an attempt. */
+  release(): void {
+    if (this.isOpen) void this.membership.answer('release', this.delivered.id);
+  }
+
+  /** Records the acknowledgement that follows a handler's return. */
+  acknowledgeTogether(): ReturnType<Membership['answer']> {
+    this.answer = 'sent';
+    return this.membership.answer('done', this.delivered.id);
+  }
+
+  /** Repeated calls share one result. */
+  async acknowledge(): Promise<void> {
+    const { id } = this.delivered;
+    const send = async (): Promise<void> => {
+      const failure = (await this.membership.answer('done', id)).get(id);
+      if (failure !== undefined) throw failure;
+    };
+    await (this.acknowledged ?? this.settle(send, true));
+  }
+
+  async refuse(refusal: Refusal): Promise<void> {
+    await this.settle(() => this.membership.refuse(this.delivered.id, refusal), false);
+  }
+
+  async respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
+    return await this.settle(() => this.membership.respond(this.delivered, events, options), true);
+  }
+
+  async extend(): Promise<void> {
+    if (this.lost !== undefined) throw this.lost;
+    this.dueMs = performance.now() + this.membership.ackTimeoutMs;
+    await this.membership.extend(this.delivered.id);
+  }
+
+  private settle<Result>(send: () => Promise<Result>, acknowledges: boolean): Promise<Result> {
+    if (this.answer !== 'none') throw new FlotillaError('DELIVERY_EXPIRED', 'this delivery is already settled');
+    if (this.lost !== undefined) throw this.lost;
+    this.answer = 'sent';
+    const result = send().then(
+      (value) => {
+        this.answer = 'confirmed';
+        return value;
+      },
+      (error: unknown) => {
+        this.rejected(toFlotillaError(error));
+        throw error;
+      },
+    );
+    if (acknowledges) this.acknowledged = result;
+    return result;
+  }
+
+  /** The answer has failed. Unless its outcome is unknown, another may be sent. */
+  rejected({ code, uncertain }: FlotillaError): void {
+    if (uncertain) return;
+    this.answer = 'none';
+    this.acknowledged = undefined;
+    if (code === 'DELIVERY_EXPIRED') this.lose(leaseExpired());
+  }
+}

@@ -1,0 +1,203 @@
+import { inspect } from 'node:util';
+import { LIMITS } from '../../base/index.js';
+import { shorten } from '../../event/index.js';
+import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { onAbort, pause } from '../connection/signals.js';
+import type { EventForm } from '../typed/event-form.js';
+import { Delivery } from './delivery.js';
+import type { Job } from './job.js';
+import { JobQueue } from './job-queue.js';
+import { connectionLost, type Failures, leaseExpired, Membership } from './membership.js';
+
+export interface WorkerOptions<Out, In> {
+  readonly handler: (delivery: Delivery<Out, In>) => unknown;
+  readonly onFailure: (error: unknown, delivery: Delivery<Out, In>) => void;
+  readonly concurrency: number;
+  readonly prefetch: number;
+  readonly stopTimeoutMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+}
+
+interface WorkerGroup<Out, In> {
+  readonly context: ClientContext;
+  readonly name: string;
+  readonly form: EventForm<Out, In>;
+}
+
+/** Acknowledgements that travel together. They share one promise, which costs more than the rest of a delivery. */
+interface Acknowledgements<Out, In> {
+  readonly result: Promise<Failures>;
+  readonly jobs: Job[];
+  readonly deliveries: Delivery<Out, In>[];
+}
+
+const ERROR_LENGTH = 512;
+
+/** The lifecycle of a consumer, for both `run()` and the loop: it follows the leader, runs handlers, and stops. */
+export class Worker<Out, In> {
+  private readonly group: WorkerGroup<Out, In>;
+  private readonly options: WorkerOptions<Out, In>;
+  private readonly jobs: JobQueue;
+  private readonly stopping = new AbortController();
+  /** Aborted when a stopping worker waits for its handlers no longer. */
+  private readonly drained = new AbortController();
+  private membership: Membership | undefined;
+  /** The last membership that was confirmed by a leader. */
+  private joined: Membership | undefined;
+  private acknowledging: Acknowledgements<Out, In> | undefined;
+  private failure: { readonly error: unknown } | undefined;
+
+  constructor(group: WorkerGroup<Out, In>, options: WorkerOptions<Out, In>) {
+    const { concurrency, prefetch } = options;
+    this.group = group;
+    this.options = options;
+    this.jobs = new JobQueue({ concurrency, prefetch, start: (job) => this.start(job) });
+  }
+
+  /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
+  async run(): Promise<void> {
+    const release = onAbort([this.group.context.closing, this.options.signal], () => this.stop());
+    const following = this.follow().catch((error: unknown) => {
+      if (!this.stopping.signal.aborted) this.stop({ error });
+    });
+    await new Promise<void>((resolve) => onAbort([this.stopping.signal], resolve));
+    release();
+    await this.drain();
+    this.jobs.abandon();
+    await this.membership?.leave();
+    await following;
+    if (this.failure !== undefined) throw this.failure.error;
+  }
+
+  private stop(failure?: { readonly error: unknown }): void {
+    this.failure ??= failure;
+    this.stopping.abort();
+    this.membership?.cancelCredit();
+    this.jobs.stop();
+  }
+
+  private async drain(): Promise<void> {
+    if (this.jobs.isIdle) return;
+    const { stopTimeoutMs } = this.options;
+    const { drained } = this;
+    const wait = (ms: number): Promise<void> => pause(ms, [drained.signal]).then(() => drained.abort());
+    // A handler may itself be waiting for `close()`, so the default there is short.
+    const release = onAbort([this.group.context.closing], () => void wait(stopTimeoutMs ?? LIMITS.workerCloseMs));
+    await wait(stopTimeoutMs ?? this.joined?.ackTimeoutMs ?? 0);
+    release();
+  }
+
+  /** Joins at one leader after another until the worker stops. */
+  private async follow(): Promise<void> {
+    const { context, name: group } = this.group;
+    const { signal } = this.stopping;
+    const attempts = new Attempts(context, { isRead: true, signal });
+    /** Nodes that did not answer. If the leader is one of them, another node relays the session. */
+    const silent = new Set<string>();
+    let isRelayed = false;
+    let incarnation = '';
+    while (!signal.aborted) {
+      const membership = new Membership(context, attempts.address);
+      this.membership = membership;
+      const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation };
+      const failure = await membership.follow(join, attempts.overdueMs(), {
+        joined: (joined, order) => {
+          incarnation = joined;
+          silent.clear();
+          attempts.contact();
+          attempts.progress();
+          this.joined = membership;
+          this.jobs.joined(membership, order);
+        },
+        delivered: (deliveries) => this.jobs.add(deliveries, membership),
+        expired: (ids) => this.jobs.lose(leaseExpired(), new Set(ids)),
+        closed: (reason) => this.jobs.lose(connectionLost(reason)),
+      });
+      if (signal.aborted) break;
+      const { leader, code } = failure;
+      const asked = attempts.address;
+      if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
+      // This node cannot relay more sessions, so the leader is tried again.
+      if (code === 'TOO_MANY_REQUESTS') silent.clear();
+      attempts.address = leader ?? asked;
+      await attempts.failed(failure, { isEndless: true });
+      isRelayed = leader !== undefined && silent.has(leader);
+      if (leader !== undefined) attempts.address = isRelayed ? asked : leader;
+    }
+  }
+
+  /** Returns true if the handler is asynchronous. */
+  private start(job: Job): boolean {
+    const { handler } = this.options;
+    const delivery = new Delivery(job, job.delivered, this.group.form);
+    try {
+      const result = handler(delivery);
+      if (typeof result === 'object' && result !== null && 'then' in result) {
+        void this.finish(job, delivery, result);
+        return true;
+      }
+      this.succeed(job, delivery);
+    } catch (error) {
+      this.fail(job, delivery, error);
+    }
+    return false;
+  }
+
+  private async finish(job: Job, delivery: Delivery<Out, In>, result: unknown): Promise<void> {
+    try {
+      await result;
+      if (!this.drained.signal.aborted) this.succeed(job, delivery);
+    } catch (error) {
+      if (!this.drained.signal.aborted) this.fail(job, delivery, error);
+    }
+    this.jobs.finished(job);
+    if (this.jobs.isIdle && this.stopping.signal.aborted) this.drained.abort();
+  }
+
+  private succeed(job: Job, delivery: Delivery<Out, In>): void {
+    if (delivery.isSettled) return;
+    if (job.lost !== undefined) {
+      this.fail(job, delivery, job.lost);
+      return;
+    }
+    delivery.isSettled = true;
+    const result = job.acknowledgeTogether();
+    if (this.acknowledging?.result !== result) {
+      this.acknowledging = { result, jobs: [], deliveries: [] };
+      void this.confirm(this.acknowledging);
+    }
+    this.acknowledging.jobs.push(job);
+    this.acknowledging.deliveries.push(delivery);
+  }
+
+  private async confirm(together: Acknowledgements<Out, In>): Promise<void> {
+    const failures = await together.result;
+    if (this.acknowledging === together) this.acknowledging = undefined;
+    if (failures.size === 0) return;
+    for (const [at, job] of together.jobs.entries()) {
+      const [failure, delivery] = [failures.get(job.delivered.id), together.deliveries[at]];
+      if (failure === undefined || delivery === undefined) continue;
+      job.rejected(failure);
+      delivery.isSettled = failure.uncertain;
+      this.fail(job, delivery, failure);
+    }
+  }
+
+  private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
+    try {
+      this.options.onFailure(error, delivery);
+    } catch (thrown) {
+      this.stop({ error: thrown });
+    }
+    if (!job.isOpen) return;
+    delivery.isSettled = true;
+    // If this fails, the event is redelivered anyway.
+    job.refuse({ error: describe(error) }).catch(() => undefined);
+  }
+}
+
+/** A handler can throw any value. */
+function describe(error: unknown): string {
+  const message: unknown = error instanceof Error ? error.message || error.name : error;
+  return shorten(typeof message === 'string' ? message : inspect(message), ERROR_LENGTH);
+}

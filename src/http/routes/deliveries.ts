@@ -1,0 +1,52 @@
+import type { Delivery, Settlement } from '../../stream/index.js';
+import { eventToJson } from '../../wire/index.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+
+const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
+export const ANSWERS = {
+  type: 'object',
+  properties: {
+    acknowledge: { type: 'array', items: DELIVERY_ID },
+    retry: {
+      type: 'array',
+      items: {
+        type: 'object',
+        properties: {
+          deliveryId: DELIVERY_ID,
+          afterMs: { type: 'integer', minimum: 0 },
+          error: { type: 'string', description: 'recorded if the event is parked' },
+        },
+        required: ['deliveryId'],
+      },
+    },
+    park: {
+      type: 'array',
+      items: {
+        type: 'object',
+        properties: { deliveryId: DELIVERY_ID, reason: { type: 'string' } },
+        required: ['deliveryId', 'reason'],
+      },
+    },
+    release: { type: 'array', items: DELIVERY_ID, description: 'return events without using up an attempt' },
+    extend: { type: 'array', items: DELIVERY_ID },
+  },
+} as const satisfies Schema;
+
+export function deliveryToJson({ id, attempt, event }: Delivery): Record<string, unknown> {
+  return { deliveryId: id, attempt, event: eventToJson(event) };
+}
+
+export function settlementOf({
+  acknowledge: acknowledged = [],
+  retry = [],
+  park = [],
+  release = [],
+  extend: extended = [],
+}: ValueOf<typeof ANSWERS>): Omit<Settlement, 'batch'> {
+  const refused = [
+    ...retry.map(({ deliveryId: id, afterMs: retryMs, error }) => ({ id, retryMs, ...(error && { error }) })),
+    ...release.map((id) => ({ id, retryMs: 0, isReleased: true })),
+    ...park.map(({ deliveryId: id, reason: parkedFor }) => ({ id, parkedFor })),
+  ];
+  return { acknowledged, refused, extended };
+}

@@ -1,0 +1,28 @@
+import type { Http2Session } from 'node:http2';
+import { LIMITS } from '../base/index.js';
+
+const ALLOWED_SILENCE_MS = new WeakMap<Http2Session, number>();
+
+/** Gives a connection this much more time to answer each ping. */
+export function allowSilence(session: Http2Session, ms: number): void {
+  ALLOWED_SILENCE_MS.set(session, Math.max(ms, ALLOWED_SILENCE_MS.get(session) ?? 0));
+}
+
+/** Pings a connection and closes it if it does not answer. The pings of grpc-js have one timeout for all connections. */
+export function keepAlive(session: Http2Session): void {
+  let timer: NodeJS.Timeout | undefined;
+  const after = (ms: number, action: () => void): void => {
+    clearTimeout(timer);
+    timer = setTimeout(action, ms).unref();
+  };
+  const ping = (): void => {
+    if (session.destroyed) return;
+    after(LIMITS.keepaliveTimeoutMs, () => after(ALLOWED_SILENCE_MS.get(session) ?? 0, () => session.destroy()));
+    session.ping((error) => {
+      if (error === null) after(LIMITS.keepaliveTimeMs, ping);
+      else session.destroy();
+    });
+  };
+  after(LIMITS.keepaliveTimeMs, ping);
+  session.once('close', () => clearTimeout(timer));
+}

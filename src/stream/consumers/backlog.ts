@@ -1,0 +1,99 @@
+import { type ConsumerGroup, lagOf, type StoredFilter, without } from '../../machine/stream/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
+import { firstOf } from '../stream-group.js';
+import { parkedNamespaces } from './parked.js';
+import { groupFilter } from './selected.js';
+import { type Count, type CountedLog, EventSet, rangeOf, sumOf, Tally } from './tally.js';
+
+export interface BacklogFigures {
+  /** Matching events that are retained and not settled, including replays. */
+  readonly backlog: number;
+  /** The age of the oldest of them, or 0. */
+  readonly backlogAgeMs: number;
+  /** If false, `backlog` is a lower bound. */
+  readonly backlogComplete: boolean;
+  /** The counter of the last event that `backlog` covers. */
+  readonly backlogCountedThrough: number;
+}
+
+/** The figures that depend on which events the stream retains. */
+export interface CountedFigures extends BacklogFigures {
+  /** Retained events after the group's position, matching or not, plus replays. */
+  readonly lag: number;
+  readonly parked: number;
+}
+
+type Part = 'unsettled' | 'replays' | 'parked';
+
+/** Counts a consumer group's events on request, so that a group that nobody watches costs nothing. */
+export class Backlog {
+  readonly filter: StoredFilter;
+  private readonly log: CountedLog;
+  private readonly clock: Clock;
+  private readonly tallies: Readonly<Record<Part, Tally>>;
+
+  constructor(log: CountedLog, clock: Clock, { name, settings }: ConsumerGroup) {
+    this.log = log;
+    this.clock = clock;
+    this.filter = settings.filter;
+    const copies = { namespaces: parkedNamespaces(name) };
+    this.tallies = {
+      unsettled: new Tally(log, groupFilter(settings.filter)),
+      replays: new Tally(log, copies),
+      parked: new Tally(log, copies),
+    };
+  }
+
+  /** Returns what has been counted so far. */
+  known(group: ConsumerGroup): CountedFigures {
+    return this.snapshot(group).figures({});
+  }
+
+  /** Waits for the count for up to `waitMs`. It then continues in the background. */
+  async count(group: ConsumerGroup, waitMs: number): Promise<CountedFigures> {
+    const { sets, figures } = this.snapshot(group);
+    const counts: Partial<Record<Part, Count>> = {};
+    const counting = (['unsettled', 'replays', 'parked'] as const).map(async (part) => {
+      if (sets[part].extent.length > 0) counts[part] = await this.tallies[part].count(sets[part]);
+    });
+    let timer: Timer | undefined;
+    const timeout = new Promise<void>((resolve) => {
+      timer = this.clock.after(waitMs, resolve);
+    });
+    await Promise.race([Promise.all(counting), timeout]);
+    timer?.cancel();
+    return figures(counts);
+  }
+
+  private snapshot(group: ConsumerGroup): {
+    readonly sets: Readonly<Record<Part, EventSet>>;
+    readonly figures: (counts: Partial<Record<Part, Count>>) => CountedFigures;
+  } {
+    const { firstCounter } = firstOf(this.log.group);
+    const { nextCounter } = this.log.group.state.machine;
+    const end = nextCounter - 1;
+    // The replicated number of parked events includes copies that retention has removed.
+    const recountsParked = group.parked > 0 && firstCounter > 1;
+    const sets = {
+      unsettled: EventSet.unsettled(group, firstCounter, end),
+      replays: new EventSet(group.replays, end),
+      parked: new EventSet(recountsParked ? without(rangeOf(firstCounter, end), group.unparked) : [], end),
+    };
+    const figures = (counts: Partial<Record<Part, Count>>): CountedFigures => {
+      const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
+      const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replays'), countOf('parked')];
+      const { count, oldestMs } = sumOf([unsettled, replays]);
+      const through = Math.min(unsettled.through, replays.through);
+      const replaying = replays.through >= end ? replays.count : group.replaying;
+      return {
+        lag: lagOf({ ...group, replaying }, nextCounter, firstCounter),
+        parked: recountsParked && parked.through >= end ? parked.count : group.parked,
+        backlog: count,
+        backlogAgeMs: Math.max(0, Math.round(this.clock.utcMs() - oldestMs)),
+        backlogComplete: through >= end,
+        backlogCountedThrough: through,
+      };
+    };
+    return { sets, figures };
+  }
+}

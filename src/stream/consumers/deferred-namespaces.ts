@@ -1,0 +1,136 @@
+import { LIMITS } from '../../base/index.js';
+import type { Event } from '../../event/index.js';
+import type { ConsumerGroup, NamespaceCursor, StoredFilter } from '../../machine/stream/index.js';
+import type { Lanes } from './lanes.js';
+import { type ScannedLog, scanLog } from './log-scan.js';
+import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
+import { groupFilter } from './selected.js';
+
+export interface Deferred {
+  readonly namespace: string;
+  /** The namespace's events from this counter on are only in the log. */
+  next: number;
+  /** The number of reloaded events that are not settled. */
+  loaded: number;
+}
+
+/**
+ * Namespaces whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips them.
+ * Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
+ */
+export class DeferredNamespaces {
+  private readonly log: ScannedLog;
+  private readonly lanes: Lanes;
+  private readonly filter: StoredFilter;
+  private readonly all = new Map<string, Deferred>();
+  /** Those that may have run out of events. */
+  private readonly candidates = new Set<Deferred>();
+
+  constructor(log: ScannedLog, lanes: Lanes, { settings, deferred = [] }: ConsumerGroup) {
+    this.log = log;
+    this.lanes = lanes;
+    this.filter = settings.filter;
+    for (const [namespace, next] of deferred) this.candidates.add(this.add(namespace, next));
+  }
+
+  get size(): number {
+    return this.all.size;
+  }
+
+  nextOf(namespace: string): number | undefined {
+    return this.all.get(namespace)?.next;
+  }
+
+  includes({ namespace, id }: Event): boolean {
+    return this.all.size > 0 && id.counter >= (this.nextOf(namespace) ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Evicts about `bytes` from the longest lanes. The new cursors must be committed before the feed continues. */
+  evict(bytes: number): { readonly events: OpenEvent[]; readonly cursors: NamespaceCursor[] } {
+    const evicted: OpenEvent[][] = [];
+    const cursors: NamespaceCursor[] = [];
+    const longest = [...this.lanes.all()].map((lane) => ({ lane, weight: waitingWeight(lane) }));
+    let left = bytes;
+    for (const { lane } of longest.filter(({ weight }) => weight > 0).sort((one, other) => other.weight - one.weight)) {
+      if (left <= 0) break;
+      const events = this.evictLane(lane, cursors);
+      left -= weightOf(events);
+      evicted.push(events);
+    }
+    return { events: evicted.flat(), cursors };
+  }
+
+  /** These events have been settled or skipped. */
+  closed(events: readonly OpenEvent[]): void {
+    if (this.all.size === 0) return;
+    for (const { namespace, isReloaded } of events) {
+      const deferred = this.all.get(namespace);
+      if (deferred === undefined) continue;
+      if (isReloaded) deferred.loaded--;
+      this.candidates.add(deferred);
+    }
+  }
+
+  /** A namespace that has no events in memory, and none before its cursor that the feed has yet to read. */
+  due(feedThrough: number): Deferred | undefined {
+    for (const deferred of this.candidates) {
+      const { namespace, loaded, next } = deferred;
+      if (loaded > 0 || this.lanes.get(namespace)?.first !== undefined) this.candidates.delete(deferred);
+      else if (next <= feedThrough + 1) return deferred;
+    }
+    return undefined;
+  }
+
+  /** Reads a namespace's next events. If there are none, it has caught up with the feed and is no longer deferred. */
+  async reload(deferred: Deferred, feedThrough: number): Promise<OpenEvent[]> {
+    this.candidates.delete(deferred);
+    const copier = new EventCopier();
+    const loaded: OpenEvent[] = [];
+    let bytesLeft = Math.min(LIMITS.groupReserveBytes, LIMITS.groupBytes / 2 / this.all.size);
+    const filter = groupFilter(this.filter, deferred.namespace);
+    for await (const { events } of scanLog(this.log, filter, [deferred.next, feedThrough])) {
+      for (const event of events) {
+        const open = copier.copy(event);
+        open.isReloaded = true;
+        deferred.next = open.counter + 1;
+        deferred.loaded = loaded.push(open);
+        bytesLeft -= open.weight;
+        if (bytesLeft <= 0) return loaded;
+      }
+      if (loaded.length > 0) return loaded;
+    }
+    this.all.delete(deferred.namespace);
+    return loaded;
+  }
+
+  private evictLane(lane: Lane, cursors: NamespaceCursor[]): OpenEvent[] {
+    const known = this.all.get(lane.name);
+    if (known === undefined && this.all.size >= LIMITS.deferredNamespaces) return [];
+    // A cursor must not precede a settled event, which it would deliver again.
+    const events = this.lanes.takeWaiting(lane, (open) =>
+      known === undefined ? open.copies === undefined && open.counter > lane.lastSettled : open.isReloaded,
+    );
+    const [first] = events;
+    if (first === undefined) return events;
+    if (known === undefined) {
+      this.add(lane.name, first.counter);
+      cursors.push([lane.name, first.counter]);
+    } else {
+      known.next = first.counter;
+      known.loaded -= events.length;
+    }
+    return events;
+  }
+
+  private add(namespace: string, next: number): Deferred {
+    const deferred = { namespace, next, loaded: 0 };
+    this.all.set(namespace, deferred);
+    return deferred;
+  }
+}
+
+function waitingWeight({ first }: Lane): number {
+  let weight = 0;
+  for (let open = first?.behind; open !== undefined; open = open.behind) weight += open.weight;
+  return weight;
+}

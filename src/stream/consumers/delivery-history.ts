@@ -1,0 +1,45 @@
+import { LIMITS } from '../../base/index.js';
+import type { FailedEvent } from '../../machine/stream/index.js';
+import type { Member } from './member.js';
+
+/** Each repeated loss divides the number of events that share a consumer by this. */
+const NARROWING = 16;
+
+/** What has happened to an event in its earlier deliveries. */
+export class DeliveryHistory {
+  /** Failures of the event itself. Only these count toward `maxDeliveries`. */
+  failures = 0;
+  /** Attempts that started and were lost, possibly because of another event. */
+  interruptions = 0;
+  /** Set if the event was lost with its consumer: the most events that its next consumer may hold at once. */
+  batchLimit: number | undefined = undefined;
+  lastError: string | undefined = undefined;
+  /** Its handler may still be running there, so other consumers are preferred. */
+  lastMember: Member | undefined = undefined;
+
+  static from([, failures, retryMs, batchLimit]: FailedEvent): DeliveryHistory {
+    const history = new DeliveryHistory();
+    history.failures = failures;
+    if (retryMs === 0 && batchLimit > 0) history.batchLimit = batchLimit;
+    return history;
+  }
+
+  get isIsolated(): boolean {
+    return this.batchLimit !== undefined && this.batchLimit < LIMITS.groupMemberEvents;
+  }
+
+  /** The event was one of `suspects` that were lost together. The first loss is usually a restart, and costs nothing. */
+  suspect(suspects: number): void {
+    this.batchLimit = this.batchLimit === undefined ? LIMITS.groupMemberEvents : Math.ceil(suspects / NARROWING);
+  }
+
+  toFailedEvent(key: number, utcMs: number, pauseMs: number): FailedEvent {
+    const { failures, batchLimit } = this;
+    return batchLimit === undefined ? [key, failures, utcMs + pauseMs, pauseMs] : [key, failures, 0, batchLimit];
+  }
+
+  get parkingReason(): string {
+    const { failures, lastError } = this;
+    return `not acknowledged in ${failures} attempts${lastError === undefined ? '' : `; last error: ${lastError}`}`;
+  }
+}

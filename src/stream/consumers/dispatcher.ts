@@ -1,0 +1,179 @@
+import { BoundedQueue, LIMITS, present } from '../../base/index.js';
+import type { GroupSettings } from '../../machine/stream/index.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
+import { type Lanes, takeFrom } from './lanes.js';
+import type { Leases } from './leases.js';
+import type { Delivery, Lease, Member } from './member.js';
+import type { OpenEvent } from './open-event.js';
+
+export interface DispatcherOptions {
+  readonly clock: Clock;
+  readonly lanes: Lanes;
+  readonly leases: Leases;
+  /** Schedules another call of `dispatch`. */
+  readonly plan: () => void;
+}
+
+/** Assigns ready events to consumers: first isolated events, then other redeliveries, then new events. */
+export class Dispatcher {
+  readonly members = new Set<Member>();
+  settings: GroupSettings;
+  private readonly options: DispatcherOptions;
+  private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  /** The assignments of the current round, and the number that `maxInFlight` still allows. */
+  private readonly batches = new Map<Member, OpenEvent[]>();
+  private left = 0;
+  /** This consumer gets no other events, so that it can take an isolated one. */
+  private draining: Member | undefined;
+  /** Limits draining, because a long job would otherwise keep the rest of its consumer idle. */
+  private drainTimer: Timer | 'expired' | undefined;
+
+  constructor(options: DispatcherOptions, settings: GroupSettings) {
+    this.options = options;
+    this.settings = settings;
+  }
+
+  get readyCount(): number {
+    return this.returned.length + this.options.lanes.readyCount;
+  }
+
+  /** Whether a consumer could take an event, but none is ready. */
+  get isStarved(): boolean {
+    return this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.idlest() !== undefined;
+  }
+
+  /** Queues an event for redelivery. */
+  again(open: OpenEvent): void {
+    (open.history?.isIsolated === true ? this.isolated : this.returned).push(open);
+  }
+
+  /** Removes matching events from all ready queues. */
+  takeReady(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    const again = [this.isolated, this.returned].flatMap((queue) => takeFrom(queue, matches));
+    return again.concat(this.options.lanes.takeReady(matches));
+  }
+
+  newLease(member: Member, isStarted: boolean): Lease {
+    const graceMs = member.port.kind === 'tracking' ? LIMITS.leaseGraceMs : 0;
+    return { member, untilMs: this.options.clock.nowMs() + this.settings.ackTimeoutMs + graceMs, isStarted };
+  }
+
+  dispatch(): void {
+    this.left = this.settings.maxInFlight - this.options.leases.size;
+    this.assignIsolated();
+    this.assignReturned();
+    this.assignNew();
+    for (const [member, events] of this.batches) this.send(member, events);
+    this.batches.clear();
+  }
+
+  stopDraining(): void {
+    if (this.drainTimer !== 'expired') this.drainTimer?.cancel();
+    this.drainTimer = undefined;
+  }
+
+  private assignIsolated(): void {
+    this.draining = undefined;
+    for (let open = this.isolated.peek(); open !== undefined && this.left > 0; open = this.isolated.peek()) {
+      const member = this.memberFor(open);
+      if (member === undefined) return;
+      const batch = this.batchOf(member);
+      const unrelated = member.port.kind === 'pool' ? member.inFlight - batch.length : 0;
+      const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has a limit');
+      if (member.inFlight >= limit && this.drainTimer !== 'expired') {
+        this.drain(member);
+        return;
+      }
+      this.stopDraining();
+      this.isolated.shift();
+      member.limit = Math.min(member.limit, limit);
+      this.assign(open, member, batch);
+    }
+  }
+
+  private drain(member: Member): void {
+    this.draining = member;
+    this.drainTimer ??= this.options.clock.after(this.settings.ackTimeoutMs, () => {
+      this.drainTimer = 'expired';
+      this.options.plan();
+    });
+  }
+
+  private assignReturned(): void {
+    for (let open = this.returned.peek(); open !== undefined && this.left > 0; open = this.returned.peek()) {
+      const member = this.memberFor(open);
+      if (member === undefined) return;
+      this.returned.shift();
+      this.assign(open, member, this.batchOf(member));
+    }
+  }
+
+  private assignNew(): void {
+    const { lanes } = this.options;
+    this.left = Math.min(this.left, lanes.readyCount);
+    // Neighbors go to the same consumer, so that their acknowledgements form one range.
+    const share = Math.ceil(this.left / this.members.size);
+    while (this.left > 0) {
+      const member = this.idlest();
+      if (member === undefined) return;
+      const batch = this.batchOf(member);
+      for (let taken = 0; taken < share && this.left > 0 && this.hasRoom(member); taken++)
+        this.assign(present(lanes.next(), 'enough events are ready'), member, batch);
+    }
+  }
+
+  private batchOf(member: Member): OpenEvent[] {
+    const batch = this.batches.get(member) ?? [];
+    this.batches.set(member, batch);
+    return batch;
+  }
+
+  private assign(open: OpenEvent, member: Member, batch: OpenEvent[]): void {
+    this.left--;
+    member.credit--;
+    member.inFlight++;
+    member.unsentBytes += open.size;
+    if (open.history?.isIsolated === true) member.isolated++;
+    batch.push(open);
+  }
+
+  private memberFor({ history }: OpenEvent): Member | undefined {
+    return this.idlest(history?.lastMember) ?? this.idlest();
+  }
+
+  /** The consumer with the fewest events among those that can take another. */
+  private idlest(except?: Member): Member | undefined {
+    let idlest: Member | undefined;
+    for (const member of this.members)
+      if (member !== except && this.hasRoom(member) && (idlest === undefined || member.inFlight < idlest.inFlight))
+        idlest = member;
+    return idlest;
+  }
+
+  private hasRoom(member: Member): boolean {
+    const { credit, inFlight, limit, isWaiting, unsentBytes, lostInSilence } = member;
+    if (isWaiting || lostInSilence > 0 || unsentBytes >= LIMITS.readResponseBytes) return false;
+    return credit > 0 && inFlight < Math.min(limit, this.settings.maxInFlightPerMember) && member !== this.draining;
+  }
+
+  /** The events of a batch get consecutive ids in stream order. */
+  private send(member: Member, events: OpenEvent[]): void {
+    if (events.length === 0) return;
+    const { leases, plan } = this.options;
+    if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;
+    const lease = this.newLease(member, false);
+    const deliveries = events
+      .sort((left, right) => left.counter - right.counter)
+      .map((open): Delivery => ({ id: leases.give(open, lease), attempt: open.attempt, event: open.event }));
+    const resume = (): void => {
+      member.isWaiting = false;
+      member.unsentBytes = 0;
+      plan();
+    };
+    const taken = member.port.deliver(deliveries);
+    member.isWaiting = taken !== undefined;
+    if (taken === undefined) resume();
+    else void taken.then(resume);
+  }
+}

@@ -1,0 +1,54 @@
+import { type Leases, leaseOf } from './leases.js';
+import type { Lease, Member } from './member.js';
+import type { OpenEvent } from './open-event.js';
+
+export type LossCause = 'timeout' | 'disconnect';
+
+/**
+ * Ends leases that got no answer, and decides which events are to blame. Any event that a consumer holds can crash or
+ * block it, so a failure counts only if there is no other suspect. Returns the events that are charged.
+ */
+export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
+  const held = new Map<Lease | Member, number>();
+  for (const open of leases.all()) {
+    if (open.isSettling) continue;
+    const lease = leaseOf(open);
+    held.set(processOf(lease), (held.get(processOf(lease)) ?? lease.member.lostInSilence) + 1);
+  }
+  const charged = new Set<OpenEvent>();
+  for (const open of lost) {
+    const lease = leaseOf(open);
+    leases.end(open);
+    const history = open.requireHistory();
+    const suspects = held.get(processOf(lease)) ?? 1;
+    const verdict = verdictOn(open, lease, suspects, cause);
+    if (verdict === 'hung') history.batchLimit = undefined;
+    else history.suspect(suspects);
+    if (verdict === 'interrupted') history.interruptions++;
+    else if (verdict !== 'unstarted') {
+      history.failures++;
+      charged.add(open);
+    }
+    history.lastMember = cause === 'timeout' ? lease.member : undefined;
+    if (lease.member.port.kind === 'tracking') lease.member.lostInSilence++;
+  }
+  return charged;
+}
+
+/** Identifies the process that has an event. */
+function processOf(lease: Lease): Lease | Member {
+  return lease.member.port.kind === 'pool' ? lease : lease.member;
+}
+
+/** `hung`: the event failed while its consumer kept working. `fatal`: it took its consumer down. */
+type Verdict = 'hung' | 'fatal' | 'interrupted' | 'unstarted';
+
+function verdictOn(open: OpenEvent, { member, isStarted }: Lease, suspects: number, cause: LossCause): Verdict {
+  const { kind } = member.port;
+  if (kind === undefined && cause === 'timeout' && (suspects === 1 || member.lastAnswered > open.delivery))
+    return 'hung';
+  const hasStarted = isStarted || kind !== 'tracking';
+  if (suspects > 1) return hasStarted ? 'interrupted' : 'unstarted';
+  // A handler can block its process before the start is reported, but the process may also have been frozen already.
+  return hasStarted || cause === 'disconnect' || open.history?.batchLimit !== undefined ? 'fatal' : 'interrupted';
+}

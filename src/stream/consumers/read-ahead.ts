@@ -1,0 +1,227 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { VERSION_4 } from '../../machine/index.js';
+import { type ConsumerGroup, joined, without } from '../../machine/stream/index.js';
+import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
+import { firstOf } from '../stream-group.js';
+import { DeferredNamespaces } from './deferred-namespaces.js';
+import type { Dispatcher } from './dispatcher.js';
+import { Feed } from './feed.js';
+import type { Demand, GroupShare } from './group-memory.js';
+import type { Lanes } from './lanes.js';
+import type { ScannedLog } from './log-scan.js';
+import { EventCopier, type OpenEvent, weightOf } from './open-event.js';
+import type { ProgressKeeper } from './progress-keeper.js';
+import { Replays } from './replays.js';
+import type { SkipCount } from './skip-count.js';
+
+export interface ReadAheadOptions {
+  /** Its state when the runner started. */
+  readonly group: ConsumerGroup;
+  readonly log: ScannedLog;
+  readonly clock: Clock;
+  readonly activeVersion: ActiveVersion;
+  readonly memory: GroupShare;
+  readonly skips: SkipCount;
+  readonly lanes: Lanes;
+  readonly progress: ProgressKeeper;
+  readonly dispatcher: Pick<Dispatcher, 'members' | 'readyCount' | 'isStarved'>;
+  readonly signal: AbortSignal;
+  /** Must add the events to the lanes. */
+  readonly onRead: (events: readonly OpenEvent[]) => void;
+  /** Retention has removed the events before this counter. */
+  readonly onRemoved: (firstCounter: number) => void;
+}
+
+/** If fewer events than this fill a group's memory, they are large, and it may read beyond its limit. */
+const FEW_EVENTS = 16;
+const RELOADS_AT_ONCE = 64;
+
+/** Decides which events of a consumer group are in memory. Reads, evictions and retention take turns in one loop. */
+export class ReadAhead {
+  private readonly options: ReadAheadOptions;
+  private readonly feed: Feed;
+  private readonly replays: Replays;
+  private readonly deferred: DeferredNamespaces;
+  /** The counter after which the range of the next event starts. */
+  private covered: number;
+  private firstCounter = 1;
+  /** Runs while consumers are idle because memory is full. */
+  private starving: Timer | 'expired' | undefined;
+  private resume: (() => void) | undefined;
+
+  constructor(options: ReadAheadOptions) {
+    const { log, group, lanes } = options;
+    this.options = options;
+    this.feed = new Feed(log, group);
+    this.replays = new Replays(log, group.name);
+    this.deferred = new DeferredNamespaces(log, lanes, group);
+    this.covered = group.position;
+  }
+
+  /** Call when the log, the consumers or the free memory may have changed. */
+  readonly wake = (): void => {
+    this.resume?.();
+    this.resume = undefined;
+  };
+
+  /** These events have been settled or skipped. */
+  closed(events: readonly OpenEvent[]): void {
+    this.deferred.closed(events);
+    this.options.memory.changed(-weightOf(events));
+  }
+
+  /** Resolves after the signal is aborted, and rejects if the log cannot be read. */
+  async run(): Promise<void> {
+    const { signal, log } = this.options;
+    while (!signal.aborted) {
+      this.skipRemoved();
+      const { wantsEvents } = this;
+      if (wantsEvents && this.hasRoom) {
+        this.endStarving();
+        await this.read();
+        if (log.turns.isDue) await log.turns.next();
+      } else if (!wantsEvents || !this.makeRoom())
+        await new Promise<void>((resolve) => {
+          this.resume = resolve;
+        });
+      else await this.commit();
+    }
+    this.endStarving();
+  }
+
+  private get wantsEvents(): boolean {
+    const { members, readyCount } = this.options.dispatcher;
+    if (members.size === 0 || readyCount >= LIMITS.groupReadyEvents) return false;
+    return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed.through) !== undefined;
+  }
+
+  private get demand(): Demand {
+    const { group, dispatcher, progress } = this.options;
+    if (group.settings.order === 'all') return 'reserve';
+    if (!dispatcher.isStarved) return group.webhook === undefined ? 'ahead' : 'reserve';
+    return progress.openCount < FEW_EVENTS || this.feed.isCatchingUp ? 'urgent' : 'ahead';
+  }
+
+  private get hasRoom(): boolean {
+    const { progress, memory } = this.options;
+    return progress.openCount < LIMITS.groupEvents && memory.allows(this.demand, this.wake);
+  }
+
+  private async read(): Promise<void> {
+    if (this.replays.hasMore) await this.readReplays();
+    else if (this.deferred.due(this.feed.through) === undefined) await this.readFeed();
+    else {
+      await this.reload();
+      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) await this.readFeed();
+    }
+  }
+
+  private async readReplays(): Promise<void> {
+    const copier = new EventCopier();
+    const read = async (): Promise<OpenEvent[]> =>
+      (await this.replays.next()).map(({ event, range }) => Object.assign(copier.copy(event), { copies: range }));
+    this.add(await this.options.memory.reading(read));
+  }
+
+  private async readFeed(): Promise<void> {
+    const { memory, lanes, progress } = this.options;
+    const { demand, feed, deferred } = this;
+    const settled = new Map<string, number>();
+    const events = await memory.reading(() =>
+      feed.read({
+        quota: () => memory.quota(demand),
+        isDeferred: (event) => deferred.includes(event),
+        onSettled: ({ namespace, id }) => void settled.set(namespace, id.counter),
+      }),
+    );
+    if (deferred.size === 0)
+      for (const event of events) {
+        event.first = this.covered + 1;
+        this.covered = event.counter;
+      }
+    else if (this.covered < feed.through) {
+      // Deferred events lie in the gaps. A gap must be settled before their cursor advances or is deleted.
+      const own = joined(events.map(({ counter }) => [counter, counter]));
+      progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
+      this.covered = feed.through;
+    }
+    this.add(events);
+    for (const [namespace, counter] of settled) {
+      const lane = lanes.get(namespace);
+      if (lane !== undefined) lane.lastSettled = counter;
+    }
+  }
+
+  private async reload(): Promise<void> {
+    const { memory, progress, signal } = this.options;
+    const { through } = this.feed;
+    await this.commit();
+    for (let count = 0; count < RELOADS_AT_ONCE && !signal.aborted && this.hasRoom; count++) {
+      this.skipRemoved();
+      const due = this.deferred.due(through);
+      if (due === undefined) break;
+      const events = await memory.reading(() => this.deferred.reload(due, through));
+      if (events.length === 0) progress.pass({ cursors: [[due.namespace, 0]] });
+      this.add(events);
+    }
+    await this.commit();
+  }
+
+  private add(events: readonly OpenEvent[]): void {
+    const { progress, signal, onRead } = this.options;
+    progress.read(events, this.feed.through, 0);
+    if (!signal.aborted) onRead(events);
+  }
+
+  /** Defers namespaces if consumers have been idle for a while. Returns whether that freed memory. */
+  private makeRoom(): boolean {
+    const { group, dispatcher, activeVersion, clock, memory, progress } = this.options;
+    if (group.settings.order !== 'namespace' || activeVersion.current < VERSION_4) return false;
+    // Until the feed has caught up, it is unknown whether a namespace has settled events after its waiting ones.
+    if (!dispatcher.isStarved || this.feed.isCatchingUp) return false;
+    this.starving ??= clock.after(LIMITS.groupDeferMs, () => {
+      this.starving = 'expired';
+      this.wake();
+    });
+    if (this.starving !== 'expired') return false;
+    this.endStarving();
+    const { events, cursors } = this.deferred.evict(memory.bytes / 2);
+    if (events.length === 0) return false;
+    progress.pass({ events, cursors });
+    memory.changed(-weightOf(events));
+    return true;
+  }
+
+  private endStarving(): void {
+    if (this.starving !== 'expired') this.starving?.cancel();
+    this.starving = undefined;
+  }
+
+  /** Waits until gaps and cursors are committed. Consumers keep their leases while the log refuses writes. */
+  private async commit(): Promise<void> {
+    const { progress, signal, clock } = this.options;
+    while (progress.hasUncommittedPasses && !signal.aborted)
+      try {
+        await progress.flush();
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        await new Promise<void>((resolve) => clock.after(LIMITS.groupPositionMs, resolve));
+      }
+  }
+
+  private skipRemoved(): void {
+    const { log, skips, progress, onRemoved } = this.options;
+    const { firstCounter } = firstOf(log.group);
+    if (firstCounter === this.firstCounter) return;
+    this.firstCounter = firstCounter;
+    const skipped = skips.take(this.feed.through, (namespace) => this.deferred.nextOf(namespace));
+    // Settling the range with its count keeps the next leader from counting it again.
+    if (this.feed.through < firstCounter - 1) {
+      progress.pass({ gaps: [[this.covered + 1, firstCounter - 1]] });
+      this.covered = firstCounter - 1;
+    }
+    this.feed.skipRemoved();
+    progress.read([], this.feed.through, skipped);
+    onRemoved(firstCounter);
+  }
+}

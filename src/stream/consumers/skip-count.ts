@@ -1,0 +1,83 @@
+import { FlotillaError } from '../../base/index.js';
+import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { firstOf } from '../stream-group.js';
+import { groupFilter } from './selected.js';
+import { type CountedLog, EventSet, scanToCount } from './tally.js';
+
+/** Unsettled events that retention is about to remove. */
+interface Preview {
+  /** Their counters by deferred namespace. All others are under the empty name. */
+  readonly counters: Map<string, number[]>;
+  readonly first: number;
+  through: number;
+}
+
+/**
+ * Counts the events that retention removes before a consumer group has read them. A filter cannot be applied to removed
+ * events, so they are previewed. Without a preview, every unsettled event counts, whether it matched or not.
+ */
+export class SkipCount {
+  private readonly log: CountedLog;
+  private readonly name: string;
+  private preview: Preview | undefined;
+  /** Removed events before this counter have been counted. */
+  private next = 1;
+  /** Not yet part of the group's progress. */
+  private untaken = 0;
+
+  constructor(log: CountedLog, name: string) {
+    this.log = log;
+    this.name = name;
+  }
+
+  /** Reads the events before `firstKept`, for as long as `hasTime` allows. */
+  async prepare(group: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
+    const { firstCounter } = firstOf(this.log.group);
+    const set = EventSet.unsettled(group, firstCounter, firstKept - 1);
+    const [range] = set.extent;
+    if (range === undefined || !hasTime()) return;
+    const preview: Preview = { counters: new Map(), first: firstCounter, through: range[0] - 1 };
+    this.preview = preview;
+    try {
+      await scanToCount(this.log, groupFilter(group.settings.filter), [range[0], set.end], ({ events, through }) => {
+        for (const { id, namespace } of events.filter((event) => set.has(event))) {
+          const key = id.counter >= (set.cursors.get(namespace) ?? firstKept) ? namespace : '';
+          if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
+        }
+        preview.through = through;
+        return hasTime();
+      });
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  /** The unrecorded count of a group that has no runner. */
+  whileIdle(): number {
+    this.untaken = this.take(0, () => 0);
+    return this.untaken;
+  }
+
+  /** Returns the count since the last call. It leaves out events that the runner has read, as given by its cursors. */
+  take(feedThrough: number, nextOf: (namespace: string) => number | undefined): number {
+    const { firstCounter } = firstOf(this.log.group);
+    const group = this.log.group.state.machine.groups.get(this.name);
+    let count = this.untaken;
+    this.untaken = 0;
+    if (group === undefined || firstCounter === this.next) return count;
+    const unsettled = (first: number, last: number): number =>
+      EventSet.unsettled(group, Math.max(first, feedThrough + 1), last).ranges.reduce(
+        (sum, [from, to]) => sum + to - from + 1,
+        0,
+      );
+    const { counters = [], first = firstCounter, through = firstCounter } = this.preview ?? {};
+    count += unsettled(this.next, first - 1) + unsettled(through + 1, firstCounter - 1);
+    for (const [namespace, each] of counters) {
+      const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
+      count += each.filter((counter) => counter >= next && counter < firstCounter).length;
+    }
+    if (first < firstCounter) this.preview = undefined;
+    this.next = firstCounter;
+    return count;
+  }
+}

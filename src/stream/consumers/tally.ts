@@ -1,0 +1,187 @@
+import { FlotillaError, firstWhere } from '../../base/index.js';
+import type { Event } from '../../event/index.js';
+import { type ConsumerGroup, type CounterRange, isIn, joined, without } from '../../machine/stream/index.js';
+import type { Semaphore } from '../../raft-group/index.js';
+import type { Filter } from '../../wire/index.js';
+import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
+
+/** A set of events: those in some ranges of counters, and those from the cursor of their namespace to `end`. */
+export class EventSet {
+  readonly ranges: readonly CounterRange[];
+  readonly cursors: ReadonlyMap<string, number>;
+  readonly end: number;
+  /** The counters that members of the set can have. */
+  readonly extent: readonly CounterRange[];
+
+  constructor(ranges: readonly CounterRange[], end: number, cursors: ReadonlyMap<string, number> = new Map()) {
+    this.ranges = ranges;
+    this.cursors = cursors;
+    this.end = end;
+    this.extent = joined([...ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
+  }
+
+  /** The events from `first` to `end` that a consumer group has not settled. */
+  static unsettled({ position, settled, deferred = [] }: ConsumerGroup, first: number, end: number): EventSet {
+    const cursors = new Map(deferred.map(([namespace, next]) => [namespace, Math.max(first, next)]));
+    return new EventSet(without(rangeOf(Math.max(first, position + 1), end), settled), end, cursors);
+  }
+
+  has({ id: { counter }, namespace }: Event): boolean {
+    return isIn(this.ranges, counter) || counter >= (this.cursors.get(namespace) ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** The counters at which the two sets may differ. */
+  difference(other: EventSet): CounterRange[] {
+    const moves = [...new Set([...this.cursors.keys(), ...other.cursors.keys()])].flatMap((namespace) => {
+      const both = [this, other].map(({ cursors }) => cursors.get(namespace) ?? this.end + 1);
+      return rangeOf(Math.min(...both), Math.max(...both) - 1);
+    });
+    return joined([...without(this.ranges, other.ranges), ...without(other.ranges, this.ranges), ...moves]);
+  }
+}
+
+/** One range, or none if it would be empty. */
+export function rangeOf(first: number, last: number): CounterRange[] {
+  return first <= last ? [[first, last]] : [];
+}
+
+export interface CountedLog extends ScannedLog {
+  /** Limits the memory that a node uses for counting. */
+  readonly countingReads: Semaphore;
+}
+
+/** Calls `onStep` for each read of a scan until it returns false. */
+export async function scanToCount(
+  log: CountedLog,
+  filter: Filter,
+  range: CounterRange,
+  onStep: (step: ScanStep) => boolean,
+): Promise<void> {
+  const steps = scanLog(log, filter, range);
+  const read = async (): Promise<boolean> => {
+    if (log.turns.isDue) await log.turns.next();
+    const step = await steps.next();
+    return step.done !== true && onStep(step.value) && step.value.through < range[1];
+  };
+  for (let hasMore = true; hasMore && log.group.role === 'leader'; ) hasMore = await log.countingReads.run(read);
+}
+
+export interface Count {
+  readonly count: number;
+  /** The earliest timestamp, or infinity. */
+  readonly oldestMs: number;
+  /** The count covers the events up to this counter. */
+  readonly through: number;
+}
+
+interface Bucket extends Count {
+  readonly first: number;
+}
+
+const BUCKETS_MAX = 1024;
+
+/** Counts the matching events of a changing set. It keeps a subtotal per read, and rereads only those that changed. */
+export class Tally {
+  private readonly log: CountedLog;
+  private readonly filter: Filter;
+  private set = new EventSet([], 0);
+  /** Ascending and disjoint. */
+  private buckets: Bucket[] = [];
+  private running: Promise<unknown> = Promise.resolve();
+  private queued: { set: EventSet; readonly result: Promise<Count> } | undefined;
+
+  constructor(log: CountedLog, filter: Filter) {
+    this.log = log;
+    this.filter = filter;
+  }
+
+  /** What is known about a set without reading. */
+  known(set: EventSet): Count {
+    const buckets = this.validFor(set);
+    const [[uncounted] = [set.end + 1]] = without(set.extent, rangesOf(buckets));
+    const counted = buckets.filter(({ first }) => first < uncounted);
+    return { ...sumOf(counted), through: uncounted - 1 };
+  }
+
+  /** Counts a set, or a newer one that is requested meanwhile. The result is partial if the log cannot be read. */
+  count(set: EventSet): Promise<Count> {
+    if (this.queued === undefined) {
+      const result = this.running.then(() => this.recount(this.queued?.set ?? set));
+      this.queued = { set, result };
+      this.running = result;
+    }
+    this.queued.set = set;
+    return this.queued.result;
+  }
+
+  private validFor(set: EventSet): Bucket[] {
+    const changed = set.difference(this.set);
+    return this.buckets.filter(({ first, through }) => overlap(changed, [first, through]) === undefined);
+  }
+
+  private async recount(set: EventSet): Promise<Count> {
+    this.queued = undefined;
+    const [[start] = [set.end + 1]] = set.extent;
+    this.buckets = this.validFor(set).filter(({ through }) => through >= start);
+    this.set = set;
+    try {
+      for (const gap of without(rangeOf(start, set.end), rangesOf(this.buckets))) await this.fill(gap);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+    return this.known(set);
+  }
+
+  private async fill([start, last]: CounterRange): Promise<void> {
+    let first = start;
+    // A scan restarts after a long run of counters that are not in the set.
+    while (first <= last && this.log.group.role === 'leader') {
+      const wanted = overlap(this.set.extent, [first, last]);
+      if (wanted === undefined) return this.add({ first, through: last, ...sumOf([]) });
+      await scanToCount(this.log, this.filter, wanted, ({ events, through }) => {
+        const members = events.filter((event) => this.set.has(event));
+        const oldestMs = members[0]?.timestampMs ?? Number.POSITIVE_INFINITY;
+        if (through < first) return true;
+        this.add({ first, through, count: members.length, oldestMs });
+        first = through + 1;
+        return isIn(this.set.extent, first);
+      });
+    }
+  }
+
+  private add(bucket: Bucket): void {
+    const { buckets } = this;
+    const place = firstWhere(buckets, ({ first }) => first > bucket.first);
+    buckets.splice(place, 0, bucket);
+    if (buckets.length <= BUCKETS_MAX) return;
+    let smallest: { readonly at: number; readonly first: number; readonly through: number } | undefined;
+    for (const [at, { first, through }] of buckets.entries()) {
+      const next = buckets[at + 1];
+      if (next?.first !== through + 1) continue;
+      if (smallest === undefined || next.through - first < smallest.through - smallest.first)
+        smallest = { at, first, through: next.through };
+    }
+    if (smallest === undefined) return;
+    const { at, first, through } = smallest;
+    buckets.splice(at, 2, { first, through, ...sumOf(buckets.slice(at, at + 2)) });
+  }
+}
+
+function rangesOf(buckets: readonly Bucket[]): CounterRange[] {
+  return joined(buckets.map(({ first, through }) => [first, through]));
+}
+
+export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {
+  return {
+    count: counts.reduce((sum, { count }) => sum + count, 0),
+    oldestMs: Math.min(...counts.map(({ oldestMs }) => oldestMs)),
+  };
+}
+
+/** The part of a range from its first to its last counter that is in `ranges`. */
+function overlap(ranges: readonly CounterRange[], [first, last]: CounterRange): CounterRange | undefined {
+  const lowest = ranges[firstWhere(ranges, (range) => range[1] >= first)];
+  const highest = ranges[firstWhere(ranges, (range) => range[0] > last) - 1];
+  if (lowest === undefined || highest === undefined || lowest[0] > last) return undefined;
+  return [Math.max(first, lowest[0]), Math.min(last, highest[1])];
+}

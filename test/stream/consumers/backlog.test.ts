@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
+import { jobs, TestGroup } from './test-group.js';
+
+const MAILS = { filter: { ...GROUP_SETTINGS.filter, globs: ['/mails/*'] } };
+
+test('the backlog leaves out settled events, and retention counts each event once', async () => {
+  const group = await TestGroup.create();
+  await group.append(jobs(1000));
+  await group.work(await group.join(), ({ event }) => event.id.counter === 1);
+  const before = await group.figures();
+  assert.deepEqual([before.backlog, before.lag, before.backlogComplete], [1, 1000, true]);
+  assert.ok(before.backlogAgeMs >= 500 && before.backlogAgeMs < 5000, `${before.backlogAgeMs} ms`);
+  await group.retain(5);
+  const { backlog, backlogAgeMs, lag, skipped } = await group.figures();
+  assert.deepEqual([backlog, backlogAgeMs, lag, skipped, group.state.acknowledged], [0, 0, 0, 1, 999]);
+});
+
+test('a group without consumers counts only matching events, also after retention and a failover', async () => {
+  const group = await TestGroup.create(MAILS);
+  await group.append(jobs(1000));
+  const before = await group.figures();
+  assert.deepEqual([before.backlog, before.lag], [0, 1000]);
+  await group.append(jobs(10, '/mails'));
+  const known = group.stream.consumers.figuresOf(group.state);
+  assert.deepEqual([known.backlogComplete, known.backlogCountedThrough], [false, 1000]);
+  await group.retain(7);
+  await group.retain(4);
+  await group.failOver();
+  const { backlog, lag, skipped } = await group.figures();
+  assert.deepEqual([backlog, lag, skipped], [4, 4, 6]);
+});
+
+test('with a size limit, skips are counted without writing to the log', async () => {
+  const group = await TestGroup.create(MAILS);
+  await group.run(group.stream.changeSettings({ maxBytes: 1e9 }));
+  await group.append([...jobs(100), ...jobs(10, '/mails')]);
+  await group.retain(7);
+  await group.retain(4);
+  assert.deepEqual([(await group.figures()).skipped, group.state.skipped], [6, 0]);
+  await group.work(await group.join());
+  assert.deepEqual([(await group.figures()).skipped, group.state.skipped, group.state.acknowledged], [6, 6, 4]);
+});
+
+test('parked and replayed events are counted while their copies are retained', async () => {
+  const group = await TestGroup.create({ maxDeliveries: 1 });
+  await group.append(jobs(6));
+  const member = await group.join();
+  await group.work(member, () => true);
+  member.seat.leave();
+  await group.retain(4);
+  assert.equal((await group.figures()).parked, 4);
+  await group.run(
+    group.stream.consumers.unpark('a', async () => ({ copies: [[9, 11]], count: 3, lost: 0, isReplay: true })),
+  );
+  await group.retain(3);
+  const { parked, backlog } = await group.figures();
+  assert.deepEqual([parked, backlog], [1, 2]);
+});
+
+test('counting again reads nothing that has not changed', async (context) => {
+  const group = await TestGroup.create();
+  await group.append(jobs(100));
+  await group.figures();
+  const { mock } = context.mock.method(group.stream.group, 'read');
+  assert.deepEqual([(await group.figures()).backlog, mock.callCount()], [100, 0]);
+});

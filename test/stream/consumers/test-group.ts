@@ -1,0 +1,105 @@
+import { present } from '../../../src/base/index.js';
+import type { ConsumerGroup, GroupSettings } from '../../../src/machine/stream/index.js';
+import type { Delivery, GroupFigures, MemberPort, Seat, Settlement, Stream } from '../../../src/stream/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
+import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
+
+export interface TestMember {
+  readonly seat: Seat;
+  /** Deliveries that the test has not taken yet. */
+  readonly inbox: Delivery[];
+}
+
+/** The consumer group `a` on in-memory nodes. */
+export class TestGroup {
+  readonly cluster: TestCluster;
+  private leader = 1;
+
+  private constructor(options: TestClusterOptions) {
+    this.cluster = new TestCluster(options);
+  }
+
+  static async create(changes: Partial<GroupSettings> = {}, options: TestClusterOptions = {}): Promise<TestGroup> {
+    const group = new TestGroup(options);
+    await group.cluster.elect(1);
+    const settings = { ...GROUP_SETTINGS, ...changes };
+    await group.run(group.stream.consumers.change({ action: 'create', name: 'a', settings, position: 0 }));
+    return group;
+  }
+
+  get stream(): Stream {
+    return this.cluster.stream(this.leader);
+  }
+
+  get state(): ConsumerGroup {
+    return present(this.stream.state.groups.get('a'), 'the group exists');
+  }
+
+  async run<Result>(action: Promise<Result>): Promise<Result> {
+    return (await Promise.all([action, this.cluster.commitIsKnown()]))[0];
+  }
+
+  async append(namespaces: readonly string[], bytes = 0): Promise<void> {
+    const data = new Uint8Array(bytes);
+    await this.run(this.stream.submit(packBody(namespaces.map((namespace) => ({ namespace, data })))));
+  }
+
+  async set(changes: Partial<GroupSettings>): Promise<void> {
+    await this.run(
+      this.stream.consumers.change({ action: 'set', name: 'a', settings: { ...this.state.settings, ...changes } }),
+    );
+  }
+
+  async join(credit = 1000, kind?: MemberPort['kind']): Promise<TestMember> {
+    const inbox: Delivery[] = [];
+    const port: MemberPort = { address: '', kind, deliver: (some) => void inbox.push(...some), ended: () => undefined };
+    const seat = await this.run(this.stream.consumers.join('a', port));
+    seat.grant(credit);
+    await this.cluster.settle();
+    return { seat, inbox };
+  }
+
+  async settle({ seat }: TestMember, answers: Partial<Settlement>): Promise<void> {
+    const settlement = { acknowledged: [], refused: [], extended: [], ...answers };
+    seat.grant(settlement.acknowledged.length + settlement.refused.length);
+    await this.run(seat.settle(settlement));
+  }
+
+  /** Acknowledges events until none arrive, and returns their counters. Stuck ones are retried after `retryMs`. */
+  async work(member: TestMember, isStuck = (_: Delivery): boolean => false, retryMs = 600_000): Promise<number[]> {
+    const counters: number[] = [];
+    for (;;) {
+      if (member.inbox.length === 0) await this.cluster.advance(500);
+      const deliveries = member.inbox.splice(0);
+      if (deliveries.length === 0) return counters;
+      const done = deliveries.filter((each) => !isStuck(each));
+      counters.push(...done.map(({ event }) => event.id.counter));
+      const refused = deliveries.filter((each) => !done.includes(each)).map(({ id }) => ({ id, retryMs }));
+      await this.settle(member, { acknowledged: done.map(({ id }) => id), refused });
+    }
+  }
+
+  figures(): Promise<GroupFigures> {
+    return this.run(this.stream.consumers.count(this.state, 1000));
+  }
+
+  async retain(maxEvents: number): Promise<void> {
+    await this.run(this.stream.changeSettings({ maxEvents }));
+    await this.cluster.advance(1500);
+  }
+
+  async failOver(): Promise<void> {
+    await this.cluster.commitIsKnown();
+    const old = this.leader;
+    this.cluster.crash(old);
+    this.leader = (old % 3) + 1;
+    await this.cluster.elect(this.leader);
+    this.cluster.start(old);
+    await this.cluster.advance(500);
+  }
+}
+
+export function jobs(count: number, prefix = '/jobs'): string[] {
+  return Array.from({ length: count }, (_, at) => `${prefix}/${at}`);
+}
