@@ -98,17 +98,7 @@ function listCommand(): Command {
   });
 }
 
-const FIGURES = [
-  'lag',
-  'in flight',
-  'members',
-  'acknowledged',
-  'redelivered',
-  'parked',
-  'skipped',
-  'backlog',
-  'backlog age',
-] as const;
+const FIGURES = ['lag', 'in flight', 'members', 'acknowledged', 'redelivered', 'parked', 'skipped'] as const;
 
 function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
   return {
@@ -119,8 +109,6 @@ function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
     redelivered: String(group.redelivered),
     parked: String(group.parked),
     skipped: String(group.skipped),
-    backlog: backlogText(group),
-    'backlog age': backlogAgeText(group),
   };
 }
 
@@ -213,6 +201,8 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['group', group.name],
     ['filter', termsOf(group).join(' ')],
     ['order', group.order],
+    ['backlog', backlogText(group)],
+    ['backlog age', backlogAgeText(group)],
     ...Object.entries(figuresOf(group)),
     ['ack timeout', `${group.ackTimeoutMs} ms`],
     ['max deliveries', String(group.maxDeliveries)],

@@ -27,7 +27,7 @@ test('events that crash an HTTP worker are parked alone', async () => {
   await group.append(jobs(20));
   const { consumers } = group.stream;
   for (let pulls = 0; pulls < 60; pulls++) {
-    const pulled = await group.run(consumers.pull('a', { limit: 100, waitMs: 50 }));
+    const [pulled] = await Promise.all([consumers.pull('a', { limit: 100, waitMs: 50 }), group.cluster.advance(100)]);
     if (!pulled.some(isPoison))
       await group.run(consumers.settle('a', { acknowledged: idsOf(pulled), refused: [], extended: [] }));
   }
