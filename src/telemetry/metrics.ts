@@ -227,7 +227,7 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
       'Leader only: age of the oldest event in the backlog.',
     ),
     uncounted: gaugeByGroup(
-      'flotilla_consumer_group_uncounted_events',
+      'flotilla_consumer_group_backlog_uncounted_events',
       'Leader only: events that the count of the backlog has not reached yet.',
     ),
     inFlight: gaugeByGroup(

@@ -57,8 +57,8 @@ function giveSeries(metrics: Metrics): void {
   for (const gauge of [...ofRaft, metrics.streamBytes, metrics.logBeginIndex, metrics.firstCounter])
     gauge.set({ stream: 'a' }, 1);
   for (const gauge of [metrics.matchIndex, metrics.replicationLag]) gauge.set({ stream: 'a', peer: 2 }, 1);
-  const { lag, inFlight, parked, redelivered, skipped } = metrics.consumerGroups;
-  for (const gauge of [lag, inFlight, parked]) gauge.set({ stream: 'a', group: 'billing' }, 1);
+  const { redelivered, skipped, ...gauges } = metrics.consumerGroups;
+  for (const gauge of Object.values(gauges)) gauge.set({ stream: 'a', group: 'billing' }, 1);
   for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });
 }
 
