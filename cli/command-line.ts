@@ -23,6 +23,8 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
   verify: async () => (await import('./data/verify.js')).verifyCommand(),
   dump: async () => (await import('./data/dump.js')).dumpCommand(),
+  salvage: async () => (await import('./data/salvage.js')).salvageCommand(),
+  repair: async () => (await import('./data/repair.js')).repairCommand(),
   channel: async () => (await import('./streams/channel.js')).channelCommand(),
   group: async () => (await import('./consumers/group.js')).groupCommand(),
   webhook: async () => (await import('./consumers/webhook.js')).webhookCommand(),

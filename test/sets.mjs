@@ -43,6 +43,7 @@ export const LONG = [
   'test/cluster/auth/permissions.test.ts',
   'test/cluster/faults/power-cut.test.ts',
   'test/cluster/produce/producers.test.ts',
+  'test/cluster/operations/lost-majority.test.ts',
   'test/cluster/operations/recover.test.ts',
   'test/cluster/membership/replaced-member.test.ts',
   'test/cluster/operations/restore-into.test.ts',

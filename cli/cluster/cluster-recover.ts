@@ -1,35 +1,42 @@
 import { Command } from 'commander';
 import type { SurvivingStream, Survivor } from '../../src/offline/index.js';
+import {
+  addFromOption,
+  CONFIRMATION,
+  catalogueLossText,
+  commandText,
+  fromOf,
+  lossText,
+  replacedText,
+} from '../data/loss-report.js';
 import { actorIdOf, dataDirOf, Settings } from '../io/options.js';
 import { printResult, withProgress } from '../io/output.js';
 
-/** Without it nothing is changed. */
-const CONFIRMATION = '--yes-lose-events';
-
 /** `flotilla cluster recover`: the way out when a majority is lost for good. Works on a directory, not on a cluster. */
 export function recoverCommand(): Command {
-  const command = new Command('recover')
-    .description('create a new cluster from one survivor after losing a majority')
-    .option('-d, --data-dir <dir>', 'the data directory of the stopped survivor (default: .flotilla)')
-    .option('-A, --actor-id <id>', 'actor id of the survivor')
+  const command = addFromOption(new Command('recover'))
+    .description('create a new cluster from the survivors after losing a majority')
+    .option('-d, --data-dir <dir>', 'the data directory of the node to recover (default: .flotilla)')
+    .option('-A, --actor-id <id>', 'actor id of the node to recover')
     .option(CONFIRMATION, 'perform the recovery; without this flag, only preview it')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
       `
-Use this only if a majority is permanently lost. Acknowledged events that the
-survivor lacks will be lost. Stop all remaining nodes, and run this on each without
-${CONFIRMATION}. Recover the node with the highest last term, breaking ties by
-the highest last index.
+Use this only if a majority is permanently lost. Acknowledged events that no survivor
+has will be lost. Stop all remaining nodes first.
+
+Each stream continues from its most up-to-date replica, including quarantined ones,
+among the nodes in the data directory and in --from. Only the node named by -A changes.
 
 Examples:
-  $ flotilla cluster recover -d /var/lib/flotilla -A 3
-  $ flotilla cluster recover -d /var/lib/flotilla -A 3 ${CONFIRMATION}`,
+  $ flotilla cluster recover -d /var/lib/flotilla -A 3 --from /mnt/node4
+  $ flotilla cluster recover -d /var/lib/flotilla -A 3 --from /mnt/node4 ${CONFIRMATION}`,
     );
   return command.action(async () => {
     const settings = new Settings(command);
     const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to recover');
-    const options = { dataDir: dataDirOf(settings), actor };
+    const options = { dataDir: dataDirOf(settings), actor, from: fromOf(settings) };
     const isMeant = settings.flag('yes-lose-events');
     const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.js');
     const read = isMeant ? recoverSurvivor : inspectSurvivor;
@@ -37,18 +44,19 @@ Examples:
     await printResult(
       settings.flag('json')
         ? { recovered: isMeant, ...survivor, streams: survivor.streams ?? null }
-        : (isMeant ? reportOf : warningOf)(survivor, options.dataDir),
+        : isMeant
+          ? reportOf(survivor, options.dataDir)
+          : warningOf(survivor, commandText('cluster recover', options)),
     );
   });
 }
 
 /** What an operator has to know before using it. */
-function warningOf(survivor: Survivor, dataDir: string): string {
+function warningOf(survivor: Survivor, command: string): string {
   const { actorId, directory, clusterId, streams, others } = survivor;
-  const command = `flotilla cluster recover -d ${dataDir} -A ${actorId}`;
   if (streams === undefined)
     return `The recovery of ${directory} was interrupted. To finish it, run:\n\n  ${command} ${CONFIRMATION}\n`;
-  return `Actor ${actorId} of cluster ${clusterId} (stopped, in ${directory}) contains:
+  return `Actor ${actorId} of cluster ${clusterId} (stopped, in ${directory}) can recover:
 
 ${streams.map(lineOf).join('\n')}
 ${lossOf(survivor)}
@@ -57,9 +65,8 @@ Recovery makes it the only member of a NEW cluster and permanently removes:
 ${others.map((other) => `  actor ${other.actorId}, ${other.address}`).join('\n')}
 
 Before you continue:
-- Events that were ACKNOWLEDGED and are not in this copy are LOST. Run this command
-  on every surviving node. Recover only the one with the highest last term or, in a
-  tie, the highest last index. Move the other nodes' data away.
+- Events that were ACKNOWLEDGED and are not in these replicas are LOST. Add the data
+  directory of every other survivor with --from.
 - If a majority of the voters ${streams[0]?.voters.join(', ') ?? ''} can be restarted with their data,
   do not recover: start them instead.
 - Removed members must NEVER be started again on their old data. The new cluster
@@ -81,29 +88,29 @@ function reportOf(survivor: Survivor, dataDir: string): string {
   return `Actor ${actorId} in ${directory} is the only member of the new cluster ${clusterId}. It contains:
 
 ${streams.map(lineOf).join('\n')}
-${lossOf(survivor)}
+${lossOf(survivor)}${replacedText(survivor.replacedDirectory)}
 What to do next:
-1. Move away the data of all former members: must never be started on it.
+1. Move away the data of all former members. They must never be started on it.
 2. Start this node as before: flotilla -d ${dataDir} -A ${actorId} …
 3. Start new nodes on empty directories, with this node as --peer-addr. They copy
    all events and vote once they have caught up; the former actor ids can be reused.
 `;
 }
 
-function lossOf({ lostStreams }: Survivor): string {
-  if (lostStreams.length === 0) return '';
-  return `
-It has NO replica of these streams, so the new cluster omits them. Keep the data
-of the members that had them: \`flotilla dump\` reads a stream from a stopped node.
+function lossOf({ lostStreams, isCatalogueComplete }: Survivor): string {
+  if (lostStreams.length === 0) return catalogueLossText(isCatalogueComplete);
+  return `${catalogueLossText(isCatalogueComplete)}
+There is NO replica of these streams, so the new cluster omits them. If the data of
+one of these members turns up later, "flotilla salvage" can still extract them.
 
 ${lostStreams.map(({ stream, actorIds }) => `  stream ${stream}: on actor ${actorIds.join(', ')}`).join('\n')}
 `;
 }
 
-function lineOf({ stream, lastCounter, lastTerm, lastIndex, commitIndex }: SurvivingStream): string {
+function lineOf({ stream, lastCounter, lastTerm, lastIndex, commitIndex, source, loss }: SurvivingStream): string {
   const events = lastCounter === 0 ? 'no events' : `events up to counter ${lastCounter}`;
   return (
     `  stream ${stream}: ${events}; last term ${lastTerm}, last index ${lastIndex}, known to be committed up to ` +
-    `index ${commitIndex}`
+    `index ${commitIndex}\n    from ${source || 'no replica'}\n${lossText(loss, lastCounter)}`.trimEnd()
   );
 }

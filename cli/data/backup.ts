@@ -1,5 +1,11 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import type { BackupAllOptions, BackupOptions, BackupRun, BackupSummary } from '../../src/offline/index.js';
+import type {
+  BackupAllOptions,
+  BackupOptions,
+  BackupRun,
+  BackupSummary,
+  ClusterBackupSummary,
+} from '../../src/offline/index.js';
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
 import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
 
@@ -7,9 +13,10 @@ const HELP = `Copies committed events from any node while clients keep writing. 
 leaves a valid backup, which the next run continues. To check a backup, run
 "flotilla restore --verify-only".
 
-With --all, each stream gets a subdirectory named NAME@ plus the start of its
-incarnation, so a recreated stream gets a new one. If one stream fails, the others
-are still backed up, and the exit code is 1.
+With --all, backs up the whole cluster: every stream, the users and the API keys.
+Accounts require the admin permission for the whole cluster. If one stream fails, the
+others are still backed up, and the exit code is 1. Without a majority, the command
+copies what the node has and marks it as possibly stale.
 
 Examples:
   $ flotilla backup /backups/orders
@@ -20,7 +27,7 @@ Examples:
 export function backupCommand(): Command {
   const command = clientCommand('backup', 'create or update a backup from a running cluster', HELP)
     .argument('<directory>', 'a new or empty directory, or an existing backup to update', nonEmpty)
-    .option('--all', 'back up all streams')
+    .option('--all', 'back up all streams, users and API keys')
     .option('--json', 'print one JSON object per stream');
   return command.action(async (directory: string) => {
     const settings = new Settings(command);
@@ -44,13 +51,21 @@ export function backupCommand(): Command {
   });
 }
 
+/** Without a majority, a stream may have no reachable replica, and waiting for it is unlikely to help. */
+const UNCONFIRMED_TIMEOUT_MS = 8000;
+
 /** Resolves to the exit code. */
 async function backUpStreams(directory: string, settings: Settings): Promise<number> {
-  const { backUpAll } = await import('../../src/offline/index.js');
-  const streams = await withReader(settings, (client) => client.streams());
-  const withClientOf: BackupAllOptions['withClientOf'] = (stream, run) => withReader(settings, run, { stream });
+  const { backUpAll, describeClusterBackup, listForBackup } = await import('../../src/offline/index.js');
+  const { streams, catalogue, omission } = await withReader(settings, listForBackup);
+  if (omission !== undefined) warn(`this run does not back up users and API keys: ${omission}`);
+  const isStale = catalogue?.confirmed === false;
+  if (isStale) warn("no majority is reachable: using this node's own list of streams and accounts, which may be stale");
+  const patience = isStale ? { timeoutMs: UNCONFIRMED_TIMEOUT_MS } : {};
+  const withClientOf: BackupAllOptions['withClientOf'] = (stream, run) =>
+    withReader(settings, run, { stream, ...patience });
   let exit: number = EXIT.success;
-  for await (const done of backUpAll({ streams, withClientOf, directory })) {
+  for await (const done of backUpAll({ streams, catalogue, withClientOf, directory })) {
     if ('error' in done) {
       exit = EXIT.failed;
       const { message, code } = done.error;
@@ -62,7 +77,15 @@ async function backUpStreams(directory: string, settings: Settings): Promise<num
     const text = `${stream}: ${eventsText(backup)}, ${sizeText(backup.bytes)}, new: ${addedRecords} entries\n`;
     await printResult(settings.flag('json') ? `${JSON.stringify({ ...backup, addedRecords, addedBytes })}\n` : text);
   }
+  const { accounts } = (await describeClusterBackup(directory)) ?? {};
+  if (accounts && accounts.users + accounts.apiKeys > 0 && !settings.flag('json'))
+    await printResult(accountsText(accounts));
   return exit;
+}
+
+export function accountsText(accounts: ClusterBackupSummary['accounts'] | undefined): string {
+  if (!accounts) return 'The backup does not include users and API keys.\n';
+  return `Users: ${accounts.users}, API keys: ${accounts.apiKeys}, backed up ${accounts.takenAt}\n`;
 }
 
 function warnUnlessConfirmed({ confirmed, stream }: BackupSummary): void {

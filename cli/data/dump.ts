@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { groupId } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { parseEventId } from '../../src/event/index.js';
+import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
 import type { DumpEnd } from '../../src/offline/index.js';
 import { addDirectoryOptions, clientCommand, nodesMeant, Settings, streamOf, withReader } from '../io/options.js';
 import { Output, warn } from '../io/output.js';
@@ -13,12 +13,17 @@ By default, reads a stopped node's directory up to its last known commit. With -
 or --port, reads a running node up to a position confirmed by a majority. Use
 --through to compare replicas that end at different positions.
 
-Omits events deleted by retention and events in the system namespaces (/$dead,
-/$parked and /$status). System events show up as gaps in the ids.
+Includes system events, such as dead letters and parked events. A dump stops at the
+first corrupt record; use "flotilla salvage" to read past it.
 
 Examples:
   $ flotilla dump -d /var/lib/flotilla -A 3 | sha256sum
   $ flotilla dump -H node2 --through 100000`;
+
+/** Wildcards skip components with a leading dot, so each number of such components needs its own globs. */
+export const SYSTEM_GLOBS: readonly string[] = [0, 1, 2, 3, 4, 5]
+  .map((dotted) => `/$*${'/**/.*'.repeat(dotted)}`)
+  .flatMap((glob) => [glob, `${glob}/**`]);
 
 /** `flotilla dump`: one copy of a stream in a form that compares byte by byte. */
 export function dumpCommand(): Command {
@@ -81,9 +86,11 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
   const output = new Output();
   const stop = new AbortController();
   let last = 0;
+  let skipped = 0;
   let hasStarted = false;
   let failure: unknown;
   const events = client.readBatches({
+    glob: [DEFAULT_GLOB, ...SYSTEM_GLOBS],
     signal: stop.signal,
     onStarted: ({ incarnation, confirmed }) => {
       hasStarted = true;
@@ -104,6 +111,7 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
         requireSameActor(through, parseEventId(event.id, 'id'));
         const pending = output.write(`${JSON.stringify(event)}\n`);
         if (pending !== undefined) await pending;
+        if (last > 0) skipped += event.counter - last - 1;
         last = event.counter;
       }
       if (output.closed) return;
@@ -114,6 +122,7 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
     throw failure ?? error;
   }
   await output.flush();
+  if (skipped > 0) warn(`omitted ${skipped} events that this caller cannot read; dump a stopped node to include them`);
   requireReached(through, last);
 }
 

@@ -2,15 +2,16 @@ import type { Command } from 'commander';
 import { LIMITS } from '../../src/base/index.js';
 import { checkStreamName, parseEventId } from '../../src/event/index.js';
 import { parseAddress } from '../../src/node/config/index.js';
-import type { Restored, RestorePoint } from '../../src/offline/index.js';
+import type { BackupSummary, ClusterBackupSummary, Restored, RestorePoint } from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
-import { EXIT, printResult, sizeText, withProgress } from '../io/output.js';
-import { eventsText, nonEmpty } from './backup.js';
+import { EXIT, printResult, sizeText, warn, withProgress } from '../io/output.js';
+import { accountsText, eventsText, nonEmpty } from './backup.js';
 
 const HELP = `With --data-dir and --actor-id, creates the only member of a NEW cluster. Start it
 with the same options, then add nodes with --peer-addr. A single-stream backup becomes
-the stream "default". A backup made with --all restores each stream under its name.
+the stream "default". A backup made with --all restores each stream under its name,
+and the users and API keys. Start the node with the original cluster key.
 
 With --into, creates a stream in a running cluster. The stream is not readable until
 the restore is complete.
@@ -54,12 +55,15 @@ export function restoreCommand(): Command {
 }
 
 async function verify(backup: string, settings: Settings): Promise<number> {
-  const { backupsIn, verifyBackup } = await import('../../src/offline/index.js');
-  let exit: number = EXIT.success;
+  const { backupsIn, describeClusterBackup, verifyBackup } = await import('../../src/offline/index.js');
+  const cluster = await describeClusterBackup(backup);
+  warnOfOmissions(cluster);
+  let exit: number = cluster !== undefined && cluster.missingStreams.length > 0 ? EXIT.failed : EXIT.success;
   for (const each of (await backupsIn(backup))?.map(({ path }) => path) ?? [backup]) {
     const found = await withProgress('checking', (say) =>
       verifyBackup(each, ({ bytes, of }) => say(`checking: ${sizeText(bytes)} of ${sizeText(of)}`)),
     );
+    warnIfStale(found.backup);
     const isWhole = found.damages.length === 0;
     const { directory, bytes, lastIndex } = found.backup;
     await printResult(
@@ -71,7 +75,19 @@ async function verify(backup: string, settings: Settings): Promise<number> {
     );
     if (!isWhole) exit = EXIT.failed;
   }
+  if (cluster !== undefined && !settings.flag('json')) await printResult(accountsText(cluster.accounts));
   return exit;
+}
+
+function warnOfOmissions(cluster: ClusterBackupSummary | undefined): void {
+  if (cluster === undefined) return;
+  const { confirmed, missingStreams } = cluster;
+  if (!confirmed) warn('the list of streams and accounts was backed up without a majority and may be stale');
+  if (missingStreams.length > 0) warn(`the backup lacks these streams: ${missingStreams.join(', ')}`);
+}
+
+function warnIfStale({ confirmed, stream }: BackupSummary): void {
+  if (!confirmed) warn(`no majority confirmed the end of the backup of stream ${stream}: newer events may be missing`);
 }
 
 function refuseBesideInto(settings: Settings, name: string): void {
@@ -90,6 +106,7 @@ async function restoreStream(backupDirectory: string, stream: string, settings: 
     }),
   );
   const { backup, incarnation, ...held } = restored;
+  warnIfStale(backup);
   await printResult(
     settings.flag('json')
       ? restored
@@ -107,6 +124,8 @@ async function restore(backupDirectory: string, settings: Settings): Promise<voi
     const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
     return restoreFrom({ backupDirectory, dataDir, actor, address, point, onProgress });
   });
+  warnOfOmissions(restored.cluster);
+  for (const { backup } of restored.streams) warnIfStale(backup);
   await printResult(settings.flag('json') ? { actorId: actor, ...restored } : reportOf(restored, dataDir, actor));
 }
 
@@ -122,15 +141,17 @@ function pointOf(text: string, nowMs: number): RestorePoint {
   return { kind: 'event', counter: id.counter, id };
 }
 
-function reportOf({ directory, clusterId, streams }: Restored, dataDir: string, actor: number): string {
+function reportOf({ directory, clusterId, streams, cluster }: Restored, dataDir: string, actor: number): string {
   const lines = streams.map(
     ({ stream, backup, ...held }) =>
       `  ${stream}: ${eventsText(held)} of stream ${backup.stream}, backed up ${backup.takenAt}\n`,
   );
   return `Actor ${actor} in ${directory} is the only member of the new cluster ${clusterId}. Its streams:
-${lines.join('')}
+${lines.join('')}${accountsText(cluster?.accounts)}
 What to do next:
 1. Start it: flotilla -d ${dataDir} -A ${actor} …
+   If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.
 2. Start additional nodes on empty directories, with this one as --peer-addr.
+3. Restart the applications, and resume any webhooks.
 `;
 }

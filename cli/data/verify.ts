@@ -65,8 +65,8 @@ const REMEDIES: Readonly<Record<Remedy, string>> = {
   start: 'start the node: it rebuilds this from the remaining data.',
   refetch:
     'start the node: it votes and serves the intact records. In a cluster, it repairs the corrupt records from ' +
-    'another member. A single node cannot serve them: restore a backup, or continue without them.',
+    'another member. A single node cannot serve them: restore a backup, or run "flotilla repair".',
   replace:
     'the node must not vote with this data. In a cluster, start it and it resyncs from its peers. ' +
-    'On a single node, put back the missing files or restore a backup.',
+    'On a single node, put back the missing files, restore a backup or run "flotilla repair".',
 };

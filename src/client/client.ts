@@ -43,6 +43,7 @@ import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
+import { type CatalogueCopy, readCatalogue } from './read/catalogue-read.js';
 import { type Event, EventIterator } from './read/event.js';
 import { EventRead } from './read/event-read.js';
 import { getEvent } from './read/get-event.js';
@@ -253,6 +254,11 @@ export class FlotillaClient implements AsyncDisposable {
   /** Reads the raw committed log, as used for backups. Fails like {@link read}. */
   readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
     return readInTurn(this.context, () => new LogRead(this.context.stream, options));
+  }
+
+  /** Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster. */
+  readCatalogue(options: CallOptions = {}): Promise<CatalogueCopy> {
+    return readCatalogue(this.context, options);
   }
 
   /**

@@ -38,6 +38,7 @@ export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/ap
 export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
 export { Receipt } from './produce/receipt.js';
+export type { CatalogueCopy } from './read/catalogue-read.js';
 export { Event, EventIterator } from './read/event.js';
 export type { LogOptions, LogPart, LogStart } from './read/log-read.js';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';

@@ -27,7 +27,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));
   server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster));
-  server.add(...legacy.backups(backupHandlers(backups, restores)));
+  server.add(...legacy.backups(backupHandlers(backups, restores, service.catalogueBackup)));
   server.add(proto.AccessServiceDefinition, accessHandlers(access, tokens), {
     open: ['createToken', 'changePassword'],
   });

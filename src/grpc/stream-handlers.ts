@@ -1,9 +1,10 @@
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument, LIMITS } from '../base/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type {
   BackupUseCases,
+  CatalogueBackup,
   CopyPart,
   LogPart,
   NamespaceSummary,
@@ -67,12 +68,21 @@ export function traceHandlers(traces: TraceUseCases): Handlers<typeof proto.Trac
 export function backupHandlers(
   backups: BackupUseCases,
   restores: RestoreUseCases,
+  catalogue: CatalogueBackup,
 ): Handlers<typeof proto.BackupServiceDefinition> {
   return {
     readLog: async (request, stream, call) => {
       call.sendHeaders();
       const sink = { send: (part: LogPart) => stream.send({ content: partToProto(part) }) };
       await backups.readLog(call.caller, request, sink, call.signal);
+    },
+    readCatalogue: async (_, stream, call) => {
+      call.sendHeaders();
+      const json = Buffer.from(JSON.stringify(await catalogue.read(call.caller)));
+      for (let at = 0; at < json.byteLength; at += LIMITS.snapshotChunkBytes) {
+        const end = at + LIMITS.snapshotChunkBytes;
+        await stream.send({ chunk: json.subarray(at, end), last: end >= json.byteLength });
+      }
     },
     restoreLog: async (stream, { caller, signal }) => {
       const source = {

@@ -1,22 +1,29 @@
 import { join, resolve } from 'node:path';
 import { FlotillaError, toFlotillaError } from '../base/index.js';
-import type { FlotillaClient, StreamSummary } from '../client/index.js';
-import { makeDirectories } from '../storage/directory/index.js';
-import { readCheckedFile, replaceCheckedFile } from '../storage/disk/index.js';
-import { nodeDisk } from '../storage/level/index.js';
+import type { CatalogueCopy, FlotillaClient, StreamSummary } from '../client/index.js';
+import { isUnknownMethod } from '../rpc/index.js';
+import { unlessDamaged } from '../storage/disk/index.js';
 import { type BackupRun, backUp } from './backup.js';
 import { BackupFolder } from './backup-folder.js';
+import {
+  type BackupList,
+  clustersByFolder,
+  holdClusterBackup,
+  listingOf,
+  nameOfListed,
+  readBackupList,
+  writeBackupList,
+} from './backup-list.js';
 
-/** Which of the folders beside it are of streams that there were; no stream can have its name. */
-const LIST = '@streams';
-
-interface BackupList {
-  /** `replicas`: how many the stream had. */
-  readonly streams: readonly { readonly folder: string; readonly replicas: number }[];
-}
+/** Without a majority, each stream first waits for a confirmation that does not come. */
+const UNCONFIRMED_STREAMS_AT_ONCE = 16;
+/** The list can be large, so it is not rewritten after every small stream. */
+const LIST_INTERVAL_MS = 1000;
 
 export interface BackupAllOptions {
   readonly streams: readonly StreamSummary[];
+  /** From {@link listForBackup}. Without it, users and API keys are not backed up. */
+  readonly catalogue?: CatalogueCopy | undefined;
   /** Calls `run` with a client for the given stream. */
   readonly withClientOf: (
     stream: string,
@@ -30,39 +37,138 @@ export type StreamBackup =
   | ({ readonly stream: string } & BackupRun)
   | { readonly stream: string; readonly error: FlotillaError };
 
-/**
- * Creates or updates a backup of each stream in turn, each in a separate subdirectory. A recreated stream gets a new
- * subdirectory.
- */
-export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
-  const { streams, withClientOf } = options;
-  const parent = resolve(options.directory);
-  await makeDirectories(parent);
-  if ((await BackupFolder.open(parent)).manifest !== undefined)
-    throw new FlotillaError(
-      'INVALID_ARGUMENT',
-      `${parent} is a single-stream backup; use another directory to back up all streams`,
-    );
-  const held: BackupList['streams'][number][] = [];
-  for (const { name: stream, incarnation, actorIds } of streams) {
-    const folder = `${stream}@${incarnation.slice(0, 8)}`;
-    const directory = join(parent, folder);
-    try {
-      yield { stream, ...(await withClientOf(stream, (client) => backUp({ client, stream, directory }))) };
-    } catch (error) {
-      yield { stream, error: toFlotillaError(error) };
-    }
-    // What an earlier run has brought counts where this one fails.
-    const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
-    if (manifest !== undefined) held.push({ folder, replicas: actorIds.length });
-  }
-  const list: BackupList = { streams: held };
-  await replaceCheckedFile(nodeDisk, join(parent, LIST), list);
+export interface CatalogueListing extends Pick<BackupAllOptions, 'streams' | 'catalogue'> {
+  /** Explains why `catalogue` is absent. */
+  readonly omission?: string;
 }
 
-/** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */
-export async function backupsIn(directory: string): Promise<{ path: string; replicas: number }[] | undefined> {
-  const parent = resolve(directory);
-  const list = await readCheckedFile<BackupList>(nodeDisk, join(parent, LIST));
-  return list?.streams.map(({ folder, replicas }) => ({ path: join(parent, folder), replicas }));
+/** Fetches the streams and accounts for {@link backUpAll}, or only the streams if the accounts are unavailable. */
+export async function listForBackup(
+  client: Pick<FlotillaClient, 'readCatalogue' | 'streams'>,
+): Promise<CatalogueListing> {
+  try {
+    const catalogue = await client.readCatalogue();
+    return { streams: catalogue.streams, catalogue };
+  } catch (cause) {
+    const error = toFlotillaError(cause);
+    if (error.code !== 'PERMISSION_DENIED' && !isUnknownMethod(error)) throw error;
+    const omission = isUnknownMethod(error)
+      ? 'the node runs a release before 0.2.0'
+      : 'they need the admin permission for the whole cluster. Streams that the caller cannot read are also omitted';
+    return { streams: await client.streams(), omission };
+  }
+}
+
+/**
+ * Creates or updates a backup of a cluster, with a subdirectory for each stream. A recreated stream gets a new
+ * subdirectory. Rejects with POSITION_MISMATCH if the directory holds a backup of another cluster, and with
+ * INVALID_ARGUMENT if it has other contents or is in use.
+ *
+ * @example
+ * const options = { ...(await listForBackup(client)), withClientOf, directory: '/backups/cluster' };
+ * for await (const result of backUpAll(options)) console.log(result);
+ */
+export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
+  const { streams, catalogue } = options;
+  const directory = resolve(options.directory);
+  const release = await holdClusterBackup(directory);
+  try {
+    // This run replaces a corrupt list. The manifests still identify the cluster.
+    const previous = await unlessDamaged(readBackupList(directory));
+    const backup = new ClusterBackup({ ...options, directory }, previous, await clustersByFolder(directory));
+    const atOnce = catalogue?.confirmed === false ? UNCONFIRMED_STREAMS_AT_ONCE : 1;
+    for (let at = 0, dueMs = 0; at < streams.length; at += atOnce) {
+      const results = await Promise.all(streams.slice(at, at + atOnce).map((stream) => backup.copy(stream)));
+      if (performance.now() >= dueMs || at + atOnce >= streams.length) {
+        await backup.writeList();
+        dueMs = performance.now() + LIST_INTERVAL_MS;
+      }
+      yield* results;
+    }
+  } finally {
+    await release();
+  }
+}
+
+class OtherCluster extends FlotillaError {}
+
+class ClusterBackup {
+  private readonly options: BackupAllOptions;
+  private readonly previous: BackupList | undefined;
+  /** The folders that hold a backup, with its cluster id. */
+  private readonly held: Map<string, string>;
+  private readonly takenAt = new Date().toISOString();
+  /** Set once the source is known to match the directory. */
+  private clusterId: string | undefined;
+
+  constructor(options: BackupAllOptions, previous: BackupList | undefined, held: Map<string, string>) {
+    this.options = options;
+    this.previous = previous;
+    this.held = held;
+    if (options.catalogue !== undefined) this.requireCluster(options.catalogue.clusterId);
+  }
+
+  async copy(summary: StreamSummary): Promise<StreamBackup> {
+    const { name: stream } = summary;
+    const { folder } = listingOf(summary);
+    const directory = join(this.options.directory, folder);
+    try {
+      const run = await this.options.withClientOf(stream, async (client) => {
+        if (this.clusterId === undefined) this.requireCluster(await clusterOf(client));
+        return await backUp({ client, stream, directory });
+      });
+      return { stream, ...run };
+    } catch (error) {
+      if (error instanceof OtherCluster) throw error;
+      return { stream, error: toFlotillaError(error) };
+    } finally {
+      // A failed run may still have left a valid, shorter backup.
+      const { manifest } = await BackupFolder.open(directory).catch(() => ({ manifest: undefined }));
+      if (manifest !== undefined) this.held.set(folder, manifest.clusterId);
+    }
+  }
+
+  /** A lagging node or a restricted caller must not drop streams from the list, or bring back revoked accounts. */
+  async writeList(): Promise<void> {
+    const { clusterId, previous, held, takenAt } = this;
+    if (clusterId === undefined) return;
+    const { streams, catalogue, directory } = this.options;
+    const isBehind = previous?.index !== undefined && previous.index > (catalogue?.index ?? -1);
+    const earlier = isBehind ? [...previous.streams, ...(previous.missing ?? [])] : [];
+    const current = isBehind && catalogue !== undefined ? [] : streams.map(listingOf);
+    const byName = new Map(earlier.map((listed) => [nameOfListed(listed).toLowerCase(), listed]));
+    for (const listed of current) {
+      const name = nameOfListed(listed).toLowerCase();
+      if (byName.get(name)?.folder !== listed.folder) byName.set(name, listed);
+    }
+    const copied = catalogue && {
+      index: catalogue.index,
+      confirmed: catalogue.confirmed,
+      accounts: { ...catalogue.accounts, takenAt },
+    };
+    await writeBackupList(directory, {
+      ...(isBehind ? previous : copied),
+      clusterId,
+      streams: [...byName.values()].filter(({ folder }) => held.has(folder)),
+      missing: [...byName.values()].filter(({ folder }) => !held.has(folder)),
+    });
+  }
+
+  private requireCluster(clusterId: string): void {
+    const { previous, held } = this;
+    const listed = previous?.streams.flatMap(({ folder }) => held.get(folder) ?? []) ?? [];
+    const owner = previous?.clusterId ?? listed[0] ?? [...held.values()][0] ?? clusterId;
+    if (owner !== clusterId)
+      throw new OtherCluster(
+        'POSITION_MISMATCH',
+        `${this.options.directory} holds a backup of another cluster (${owner}, not ${clusterId}); a restored or ` +
+          'recovered cluster also has a new id. Keep this backup, and begin a new one in an empty directory',
+      );
+    this.clusterId = clusterId;
+  }
+}
+
+async function clusterOf(client: Pick<FlotillaClient, 'readLog'>): Promise<string> {
+  for await (const part of client.readLog()) if (part.kind === 'start') return part.start.clusterId;
+  throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
 }

@@ -11,15 +11,7 @@ import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/in
 import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
-import {
-  batchesOf,
-  compileFilter,
-  type EventJson,
-  eventsOf,
-  eventToJson,
-  type LogRecord,
-  selectEvents,
-} from '../wire/index.js';
+import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord } from '../wire/index.js';
 import { type HeldNode, type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
@@ -149,13 +141,11 @@ export function requireReached(through: DumpEnd | undefined, lastCounter: number
 }
 
 function eventsBetween(record: LogRecord, firstCounter: Counter, through: DumpEnd | undefined): EventJson[] {
-  const all = batchesOf(record).flatMap((batch) => eventsOf(batch, selectEvents(batch, EVERYTHING, firstCounter - 1)));
+  const all = batchesOf(record).flatMap((batch) => eventsOf(batch).filter(({ id }) => id.counter >= firstCounter));
   const events = through === undefined ? all : all.filter(({ id }) => id.counter <= through.counter);
   for (const { id } of events) requireSameActor(through, id);
   return events.map(eventToJson);
 }
-
-const EVERYTHING = compileFilter({});
 
 /** Throws if the event's actor id differs from the requested one, which indicates a different history. */
 export function requireSameActor(through: DumpEnd | undefined, id: EventId): void {

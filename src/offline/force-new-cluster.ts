@@ -1,55 +1,16 @@
 import { randomBytes } from 'node:crypto';
-import { join, resolve } from 'node:path';
-import { actorId, FlotillaError, type GroupId, type Member } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import { type CatalogueEntry, streamOf } from '../machine/cluster/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
-import { legacyMembersOf, migrateDirectory, needsMigration, requireKnownFormats } from '../migrate/index.js';
+import { legacyMembersOf, migrateDirectory, needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
-import type { RecoveredGroup } from '../raft-group/index.js';
-import {
-  groupsPathOf,
-  type NewClusterPlan,
-  nodePathOf,
-  readIdentity,
-  readPlan,
-  removePlan,
-  writeIdentity,
-  writePlan,
-} from '../storage/directory/index.js';
-import type { Disk } from '../storage/disk/index.js';
-import { lockDirectory, nodeDisk, withMirror } from '../storage/level/index.js';
-import { segmentsPath } from '../storage/log/index.js';
-import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../storage/segment/index.js';
+import { groupsPathOf, readPlan } from '../storage/directory/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
-import {
-  beginNewCluster,
-  clusterStateIn,
-  isMember,
-  latestOf,
-  openFolder,
-  type StoppedFolder,
-} from './new-cluster-membership.js';
-
-/*
- * A node that has lost the majority of its cluster for good becomes the only
- * member of a new one:
- *
- * 1. the plan is made durable beside the identity: before it nothing has
- *    changed, after it a start is refused until all of it is carried out;
- * 2. every segment's header gets the new incarnation, one after the other:
- *    meanwhile the log can't be opened;
- * 3. a membership of this node alone is appended, in a term of its own. What
- *    stands before it counts as committed from then on, because nobody is left
- *    to say otherwise;
- * 4. the identity names the new cluster, which no former member belongs to;
- * 5. the plan goes.
- *
- * Each step finds what is done of it already, so whoever is interrupted begins
- * again from step 2.
- */
+import type { Membership } from '../wire/index.js';
+import { withHeldNode } from './held-node.js';
+import { isMember, latestOf, type StoppedFolder } from './new-cluster-membership.js';
+import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.js';
+import { completePlan, memberFolder, type NodeOnDisk, rebuild, refused, withLockedMember } from './rebuild/plan.js';
+import { openReplicaFolder, withSources } from './salvage/replica-folder.js';
+import type { StreamLoss } from './salvage/stream-loss.js';
 
 /** A surviving node's data and the members that recovery would remove. */
 export interface Survivor {
@@ -60,20 +21,22 @@ export interface Survivor {
   readonly others: readonly { readonly actorId: number; readonly address: string }[];
   /** Undefined after an interrupted recovery, when some logs already belong to the new cluster. */
   readonly streams: readonly SurvivingStream[] | undefined;
-  /** Streams that recovery loses because this node has no replica. Unknown once recovery has started. */
+  /** Streams that recovery loses because no survivor has a replica. Unknown once recovery has started. */
   readonly lostStreams: readonly LostStream[];
-}
-
-export interface LostStream {
-  readonly stream: string;
-  /** The members assigned a replica. */
-  readonly actorIds: readonly number[];
+  /** False if changes to the list of streams or to the accounts are unreadable on every survivor. */
+  readonly isCatalogueComplete: boolean;
+  /** Holds the files of this node that the recovery replaced. */
+  readonly replacedDirectory?: string | undefined;
 }
 
 export interface SurvivingStream {
   readonly stream: string;
   readonly incarnation: string;
-  /** The most up-to-date survivor has the highest last term or, in a tie, the highest last index. */
+  /** The directory of the most up-to-date replica. */
+  readonly source: string;
+  /** What is corrupt in that replica and in all others. */
+  readonly loss: StreamLoss;
+  /** The most up-to-date replica has the highest last term or, in a tie, the highest last index. */
   readonly lastTerm: number;
   readonly lastIndex: number;
   /** The last index known to be committed. Later entries may also be committed. */
@@ -85,170 +48,117 @@ export interface SurvivingStream {
   readonly others: Survivor['others'];
 }
 
-export interface SurvivorOptions extends StoppedNodeAddress {
-  /** Default: {@link nodeDisk}. */
-  readonly disk?: Disk;
+export interface SurvivorOptions extends NodeOnDisk {
+  /** The data directories of further survivors. Those in `dataDir` are always included. */
+  readonly from?: readonly string[] | undefined;
 }
 
 /**
- * Previews a recovery without changing anything, using the same checks as startup. Rejects with INVALID_ARGUMENT if the
- * node is missing or running.
+ * Previews a recovery without changing anything. Rejects with INVALID_ARGUMENT if the node is missing or a survivor is
+ * running.
  *
  * @example
  * const { streams, lostStreams } = await inspectSurvivor({ dataDir: './data', actor: 1 });
  */
 export async function inspectSurvivor(options: SurvivorOptions): Promise<Survivor> {
-  await survivorFolder(options);
-  return await withHeldNode(options, async ({ scratchPath }) => {
-    const folder = await survivorFolder(options);
-    if ((await readPlan(folder.disk, folder.path)) !== undefined) return survivorOf(folder, undefined);
-    const held = await withMirror(groupsPathOf(folder.path), groupsPathOf(scratchPath), () =>
-      heldBy({ ...folder, path: scratchPath }),
+  await memberFolder(options);
+  return await withHeldNode(options, async () => {
+    const node = await memberFolder(options);
+    if ((await readPlan(node.disk, node.path)) !== undefined) return survivorOf(node, undefined);
+    return await withSources(node.path, { from: options.from, includesSiblings: true }, async (sources) =>
+      survivorOf(node, await takeInventory(node, sources)),
     );
-    return survivorOf(folder, held);
   });
 }
 
 /**
- * Makes a stopped node the only member of a new cluster, keeping all its events, and returns its new state. Rejects
- * with INVALID_ARGUMENT, without changes, if recovery does not apply to the node. An interrupted recovery resumes with
- * its original cluster id.
+ * Makes a stopped node the only member of a new cluster, and returns its new state. Each stream continues from its most
+ * up-to-date replica on any survivor, including quarantined ones. Rejects with INVALID_ARGUMENT, without changes, if
+ * recovery does not apply to the node. An interrupted recovery resumes with its original cluster id.
  *
  * @example
- * await recoverSurvivor({ dataDir: './data', actor: 1 });
+ * await recoverSurvivor({ dataDir: './data', actor: 1, from: ['/mnt/node2'] });
  */
 export async function recoverSurvivor(
   options: SurvivorOptions,
   newClusterId = randomBytes(16).toString('hex'),
 ): Promise<Survivor> {
-  return await withStoppedNode(options, async (found) => {
-    const { path, disk } = found;
-    await requireKnownFormats(path);
+  return await withLockedMember(options, async (found) => {
+    const { path, disk, identity } = found;
     const begun = await readPlan(disk, path);
-    if (begun !== undefined && needsMigration(found.identity))
-      throw refused(`release a8c31cb began the recovery of ${path}: finish it with that release`);
+    if (begun !== undefined) {
+      if (needsMigration(identity))
+        throw refused(`release a8c31cb began the recovery of ${path}: finish it with that release`);
+      await completePlan(found, begun);
+      return await verifyRecovered(options);
+    }
+    const search = { from: options.from, includesSiblings: true };
     await migrateDirectory({
       path,
       disk,
-      actor: found.identity.actor,
-      beforeCommit: async (_cluster, log) => requireRecoverable(found, new Map([[DEFAULT_GROUP, log]])),
+      actor: identity.actor,
+      beforeCommit: (_cluster, { memberships }) =>
+        withSources(path, search, async () => requireRecoverable(found, [latestOf(memberships)], [])),
     });
-    const folder = await survivorFolder(options);
-    const { plan, lostStreams } = begun ? { plan: begun, lostStreams: [] } : await begin(folder, newClusterId);
-    const { clusterId, groups } = plan;
-    for (const { group, incarnation } of groups) await renewIncarnation(folder, group, incarnation);
-    const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
-    await beginNewCluster(folder, { clusterId, incarnations });
-    const { promised: _, ...identity } = { ...folder.identity, clusterId };
-    await writeIdentity(path, identity, disk);
-    await removePlan(disk, path);
-    const recovered = { path, identity, disk };
-    return { ...survivorOf(recovered, await heldBy(recovered)), lostStreams };
+    const node = await memberFolder(options);
+    return await withSources(path, search, async (sources) => {
+      const inventory = await takeInventory(node, sources);
+      requireRecoverable(node, ...membershipsIn(inventory));
+      const incarnations = new Map([[CLUSTER_GROUP, incarnationOf(newClusterId, CLUSTER_GROUP_NAME)]]);
+      for (const { entry } of inventory.streams) incarnations.set(entry.group, incarnationOf(newClusterId, entry.name));
+      const replacedDirectory = await rebuild(node, inventory, { clusterId: newClusterId, incarnations });
+      return { ...withLosses(await verifyRecovered(options), inventory), replacedDirectory };
+    });
   });
 }
 
-async function begin(
-  folder: StoppedFolder,
-  clusterId: string,
-): Promise<{ plan: NewClusterPlan; lostStreams: LostStream[] }> {
-  const { path, disk } = folder;
-  const held = await heldBy(folder);
-  const { logs, streams } = held;
-  requireRecoverable(folder, logs);
-  const groups = [...logs.keys()].map((group) => ({
-    group,
-    incarnation: incarnationOf(clusterId, group === CLUSTER_GROUP ? CLUSTER_GROUP_NAME : nameOf(group, streams)),
-  }));
-  const plan = { clusterId, groups };
-  await writePlan(disk, path, plan);
-  return { plan, lostStreams: lostWith(held) };
-}
-
-function requireRecoverable({ path, identity }: StoppedFolder, all: Held['logs']): void {
-  const logs = new Map(all);
-  // Group 0 of a migrated node stays empty until a majority has started.
-  if (identity.migration !== undefined && logs.get(CLUSTER_GROUP)?.tail.index === 0) logs.delete(CLUSTER_GROUP);
-  const memberships = [...logs.values()].map((log) => latestOf(log.memberships));
-  // Other streams may have been on their way to this node, or away from it.
-  const everywhere = [CLUSTER_GROUP, DEFAULT_GROUP].flatMap((group) => logs.get(group) ?? []);
-  if (!everywhere.every((log) => isMember(latestOf(log.memberships), identity)))
+/** `own`: of the node's intact replicas of group 0 and `default`, which every member has. */
+function requireRecoverable(
+  { path, identity }: StoppedFolder,
+  own: readonly Membership[],
+  others: readonly Membership[],
+): void {
+  if (!own.every((membership) => isMember(membership, identity)))
     throw refused(`${path} is not a cluster member according to its log; recover another surviving node`);
-  if (memberships.every((membership) => isOnlyVoter(membership, identity.actor)))
-    throw refused(`${path} does not need recovery because it can run without other members; start it normally`);
+  if (own.length + others.length === 0) throw refused(`${path} has no readable replica; add survivors with --from`);
+  if ([...own, ...others].every((each) => isOnlyVoter(each, identity.actor) && isMember(each, identity)))
+    throw refused(
+      `${path} does not need recovery because it can run without other members; ` +
+        'run "flotilla repair" if it is corrupt, or start it normally',
+    );
 }
 
-async function survivorFolder({ dataDir, actor, disk = nodeDisk }: SurvivorOptions): Promise<StoppedFolder> {
-  const path = nodePathOf(resolve(dataDir), actorId(actor));
-  const identity = await readIdentity(path, disk);
-  if (identity?.clusterId === undefined)
-    throw refused(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);
-  if (identity.actor !== actor) throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
-  return { path, identity, disk };
+function membershipsIn({ survey, streams, isCatalogueInPlace }: Inventory): [own: Membership[], others: Membership[]] {
+  const own: Membership[] = [];
+  const others: Membership[] = [];
+  const { membership: ofCluster } = survey.log?.best ?? {};
+  // Group 0 of a migrated node has no members until a majority has started.
+  if (ofCluster !== undefined && ofCluster.members.length > 0) (isCatalogueInPlace ? own : others).push(ofCluster);
+  for (const { entry, isInPlace, membership } of streams)
+    if (membership !== undefined) (isInPlace && entry.group === DEFAULT_GROUP ? own : others).push(membership);
+  return [own, others];
 }
 
-async function withStoppedNode<Result>(
-  options: SurvivorOptions,
-  action: (folder: StoppedFolder) => Promise<Result>,
-): Promise<Result> {
-  const { path } = await survivorFolder(options);
-  const lock = await lockDirectory(join(path, 'lock'));
-  if (lock === undefined)
-    throw refused(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
-  try {
-    // The node may have changed its identity before it released the lock.
-    return await action(await survivorFolder(options));
-  } finally {
-    await lock.release();
-  }
+async function verifyRecovered(options: SurvivorOptions): Promise<Survivor> {
+  const node = await memberFolder(options);
+  const folders = [await openReplicaFolder(groupsPathOf(node.path))];
+  return survivorOf(node, await takeInventory(node, { clusterId: node.identity.clusterId, folders }));
 }
 
-interface Held {
-  readonly logs: ReadonlyMap<GroupId, RecoveredGroup>;
-  /** As far as they are known; this node among them. */
-  readonly members: readonly Member[];
-  /** The catalogue of the cluster. */
-  readonly streams: readonly CatalogueEntry[];
-}
-
-/**
- * The catalogue lacks the first stream until the cluster has a leader, and those that were deleted while the node was
- * down.
- */
-function nameOf(group: GroupId, streams: readonly CatalogueEntry[]): string {
-  return streamOf({ streams }, group)?.name ?? (group === DEFAULT_GROUP ? DEFAULT_STREAM : `group ${group}`);
-}
-
-async function heldBy(folder: StoppedFolder): Promise<Held> {
-  const storage = await openFolder(folder);
-  const logs = new Map(storage.groups().map((group) => [group, storage.group(group).recovered]));
-  const nothing = { members: [], streams: [] };
-  const state = logs.has(CLUSTER_GROUP) ? await clusterStateIn(storage.group(CLUSTER_GROUP)) : nothing;
-  await storage.close();
-  const stream = logs.get(DEFAULT_GROUP);
-  const isLegacy = state.members.length === 0 && stream !== undefined;
+function withLosses(recovered: Survivor, { streams, lostStreams, survey }: Inventory): Survivor {
+  const origins = new Map(streams.map(({ entry, source, loss }) => [entry.name, { source, loss }]));
   return {
-    logs,
-    members: isLegacy ? legacyMembersOf(latestOf(stream.memberships)) : state.members,
-    streams: state.streams,
+    ...recovered,
+    streams: recovered.streams?.map((each) => ({ ...each, ...origins.get(each.stream) })),
+    lostStreams,
+    isCatalogueComplete: survey.isComplete,
   };
 }
 
-/** Without opening the log: where this was interrupted, its segments are of two incarnations. */
-async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, incarnation: string): Promise<void> {
-  const segments = segmentsPath(join(groupsPathOf(path), String(group)));
-  for (const name of await disk.list(segments)) {
-    const sequence = segmentSequenceOf(name);
-    if (sequence === undefined) continue;
-    const segment = join(segments, segmentName(sequence));
-    const header = await readHeader(disk, segment, group, sequence);
-    if (header !== undefined && header.incarnation !== incarnation)
-      await writeHeader(disk, segment, { ...header, incarnation });
-  }
-}
-
-function survivorOf({ path, identity }: StoppedFolder, held: Held | undefined): Survivor {
-  const streams = [...(held?.logs ?? [])].filter(([, { machine }]) => machine === STREAM_KIND.name);
-  const others = (held?.members ?? [])
+function survivorOf({ path, identity }: StoppedFolder, inventory: Inventory | undefined): Survivor {
+  const listed = inventory?.survey.state.members.filter(({ instance }) => instance !== '') ?? [];
+  const ofDefault = inventory?.streams[0]?.membership;
+  const others = (listed.length === 0 && ofDefault !== undefined ? legacyMembersOf(ofDefault) : listed)
     .filter(({ actor }) => actor !== identity.actor)
     .map(({ actor, address }) => ({ actorId: actor, address }));
   return {
@@ -256,28 +166,19 @@ function survivorOf({ path, identity }: StoppedFolder, held: Held | undefined): 
     directory: path,
     clusterId: identity.clusterId ?? '',
     others,
-    streams:
-      held &&
-      streams.map(([group, { tail, commitIndex, incarnation, memberships }]) => ({
-        stream: nameOf(group, held.streams),
-        incarnation,
-        lastTerm: tail.term,
-        lastIndex: tail.index,
-        commitIndex,
-        lastCounter: tail.nextCounter - 1,
-        voters: latestOf(memberships).voters,
-        others,
-      })),
-    lostStreams: held === undefined ? [] : lostWith(held),
+    streams: inventory?.streams.map(({ entry, source, loss, last, commitIndex, lastCounter, membership }) => ({
+      stream: entry.name,
+      incarnation: entry.incarnation,
+      source,
+      loss,
+      lastTerm: last.term,
+      lastIndex: last.index,
+      commitIndex,
+      lastCounter,
+      voters: membership?.voters ?? [],
+      others,
+    })),
+    lostStreams: inventory?.lostStreams ?? [],
+    isCatalogueComplete: needsMigration(identity) || inventory?.survey.isComplete !== false,
   };
-}
-
-function lostWith({ logs, streams }: Held): LostStream[] {
-  return streams
-    .filter(({ group }) => !logs.has(group))
-    .map(({ name, placement }) => ({ stream: name, actorIds: placement?.replicas ?? [] }));
-}
-
-function refused(why: string): FlotillaError {
-  return new FlotillaError('INVALID_ARGUMENT', `${why}. Nothing was changed`);
 }

@@ -35,8 +35,7 @@ export async function withHeldNode<Result>(
   const path = nodePathOf(resolve(dataDir), actor);
   if (!(await isThere(path)))
     throw new FlotillaError('INVALID_ARGUMENT', `${path} does not exist; check --data-dir and --actor-id`);
-  const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-'));
-  try {
+  return await withScratch(async (scratchPath) => {
     const release = await hold(path, actor, scratchPath);
     try {
       await requireKnownFormats(path);
@@ -44,6 +43,14 @@ export async function withHeldNode<Result>(
     } finally {
       await release();
     }
+  });
+}
+
+/** Runs `action` with an empty temporary directory, which is removed afterwards. */
+export async function withScratch<Result>(action: (scratchPath: string) => Promise<Result>): Promise<Result> {
+  const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-'));
+  try {
+    return await action(scratchPath);
   } finally {
     await rm(scratchPath, { recursive: true, force: true });
   }

@@ -1,6 +1,13 @@
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
 export { type BackupOptions, type BackupRun, type BackupSummary, backUp, verifyBackup } from './backup.js';
-export { type BackupAllOptions, backUpAll, backupsIn, type StreamBackup } from './backup-all.js';
+export {
+  type BackupAllOptions,
+  backUpAll,
+  type CatalogueListing,
+  listForBackup,
+  type StreamBackup,
+} from './backup-all.js';
+export { backupsIn, type ClusterBackupSummary, describeClusterBackup } from './backup-list.js';
 export {
   type DumpEnd,
   type DumpedEnd,
@@ -18,8 +25,11 @@ export {
 } from './force-new-cluster.js';
 export type { StoppedNodeAddress } from './held-node.js';
 export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspectNode } from './inspect-node.js';
+export { type Repair, type RepairOptions, repairNode } from './repair-node.js';
 export { type Restored, type RestoredLog, restoreFrom } from './restore.js';
 export { restoreInto } from './restore-into.js';
 export type { RestorePoint } from './restore-point.js';
+export { type SalvagedStream, type SalvageOptions, salvageStream } from './salvage/salvage-stream.js';
+export { isLossless, type StreamLoss } from './salvage/stream-loss.js';
 export type { Damage, Remedy, VerifiedGroup } from './verify-group.js';
 export { type Verification, verifyNode } from './verify-node.js';

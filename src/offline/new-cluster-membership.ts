@@ -137,7 +137,11 @@ export async function* recordsBetween(log: GroupLog, after: LogIndex, to: LogInd
 }
 
 /** The streams that the node holds stay; nobody is left that has the others. */
-function foundingOf(state: ClusterState, { actor, instance }: Seat, { clusterId, incarnations }: NewCluster): Founding {
+export function foundingOf(
+  state: ClusterState,
+  { actor, instance }: Seat,
+  { clusterId, incarnations }: NewCluster,
+): Founding {
   // At its old address: where it is started elsewhere, it says so itself.
   const { address = '' } = state.members.find((each) => sameSeat(each, { actor, instance })) ?? {};
   const streams = state.streams.flatMap((entry) => {

@@ -3,8 +3,15 @@ import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId, groupId, invalidArgument, LIMITS, term } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../machine/cluster/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
+import {
+  type Accounts,
+  type CatalogueEntry,
+  CLUSTER_KIND,
+  encodeContent,
+  type Founding,
+} from '../machine/cluster/index.js';
+import type { RecordKind } from '../machine/index.js';
+import { type InitialSettings, STREAM_KIND } from '../machine/stream/index.js';
 import {
   groupsPathOf,
   makeDirectories,
@@ -18,10 +25,10 @@ import type { Disk } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
 import { isThere, lockDirectory, nodeDisk } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { EMPTY_LOG_TAIL, type LogTail, sealRecord } from '../wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
-import { backupsIn } from './backup-all.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
+import { type BackupList, type ClusterBackupSummary, readBackupList, summaryOfList } from './backup-list.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
 import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAll } from './new-cluster-membership.js';
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
@@ -52,6 +59,8 @@ export interface Restored extends DeprecatedRestoredFields {
   readonly directory: string;
   readonly clusterId: string;
   readonly streams: readonly RestoredLog[];
+  /** Describes the accounts and any omissions. Absent for a single-stream backup. */
+  readonly cluster?: ClusterBackupSummary;
 }
 
 /** A stream of the new cluster. */
@@ -67,10 +76,16 @@ export interface RestoredLog {
 interface Source {
   /** How many replicas it is to get. */
   readonly wanted: number;
+  readonly initialSettings: InitialSettings | undefined;
   readonly backup: BackupFolder;
   readonly stream: string;
   readonly group: GroupId;
   readonly incarnation: string;
+}
+
+interface Contents {
+  readonly sources: readonly Source[];
+  readonly accounts: Accounts | undefined;
 }
 
 type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly clusterId: string } };
@@ -80,7 +95,8 @@ type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly cl
  * membership in a later term. The directory is renamed into place when complete, so a crash leaves no partial node and
  * you can run the restore again.
  *
- * A single-stream backup becomes the stream `default`. A backup of all streams keeps their names.
+ * A single-stream backup becomes the stream `default`. A backup of all streams keeps their names, and also restores the
+ * users and API keys.
  *
  * Rejects with INVALID_ARGUMENT if the node's directory exists or the restore point is not in the backup, and with
  * DATA_LOSS if the backup is corrupt.
@@ -92,7 +108,8 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const { dataDir, disk = nodeDisk } = options;
   const actor = actorId(options.actor);
   const clusterId = randomBytes(16).toString('hex');
-  const sources = await sourcesIn(options, clusterId);
+  const list = await readBackupList(options.backupDirectory);
+  const contents = { sources: await sourcesIn(options, list, clusterId), accounts: list?.accounts };
   const parent = resolve(dataDir);
   const directory = nodePathOf(parent, actor);
   if (await isThere(directory))
@@ -107,10 +124,16 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
     const folder = { path, identity: { ...newIdentity(actor), format: VERSION_4_IDENTITY, clusterId }, disk };
-    const streams = await fill(folder, sources, options).finally(() => lock.release());
+    const streams = await fill(folder, contents, options).finally(() => lock.release());
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);
-    return { directory, clusterId, streams, ...deprecatedRestoredFields(streams) };
+    return {
+      directory,
+      clusterId,
+      streams,
+      ...(list && { cluster: summaryOfList(list) }),
+      ...deprecatedRestoredFields(streams),
+    };
   } catch (error) {
     // What can't be removed now is made anew by the next restore.
     await disk.remove(path).catch(() => undefined);
@@ -118,37 +141,41 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   }
 }
 
-async function sourcesIn({ backupDirectory, point }: RestoreOptions, clusterId: string): Promise<Source[]> {
-  const all = await backupsIn(backupDirectory);
+async function sourcesIn(
+  { backupDirectory, point }: RestoreOptions,
+  list: BackupList | undefined,
+  clusterId: string,
+): Promise<Source[]> {
+  const all = list?.streams;
   if (all !== undefined && point !== undefined)
     throw invalidArgument(
       'through: not supported for a backup of all streams; restore a single stream, or restore all of them in full',
     );
   const sources: Source[] = [];
   let next = DEFAULT_GROUP + 1;
-  for (const { path, replicas } of all ?? [{ path: resolve(backupDirectory), replicas: 0 }]) {
-    const backup = await BackupFolder.open(path);
+  for (const { folder, replicas, wantedReplicas, initialSettings } of all ?? [{ folder: '', replicas: 0 }]) {
+    const backup = await BackupFolder.open(resolve(backupDirectory, folder));
     const manifest = backup.requireManifest();
     requireWithin(backup, point);
     const stream = all === undefined ? DEFAULT_STREAM : manifest.stream;
     const group = stream === DEFAULT_STREAM ? DEFAULT_GROUP : groupId(next++);
-    // It may have had fewer only because its cluster was small.
-    const wanted = Math.max(replicas, LIMITS.streamReplicasDefault);
-    sources.push({ backup, stream, group, wanted, incarnation: incarnationOf(clusterId, stream) });
+    // Older backups record only the actual count, which may be low because the cluster was small.
+    const wanted = wantedReplicas ?? Math.max(replicas, LIMITS.streamReplicasDefault);
+    sources.push({ backup, stream, group, wanted, initialSettings, incarnation: incarnationOf(clusterId, stream) });
   }
   if (sources.some(({ group }) => group === DEFAULT_GROUP)) return sources;
   throw invalidArgument(`${backupDirectory} lacks the stream "${DEFAULT_STREAM}": back all streams up again`);
 }
 
-async function fill(folder: NewNode, sources: readonly Source[], options: RestoreOptions): Promise<RestoredLog[]> {
+async function fill(folder: NewNode, contents: Contents, options: RestoreOptions): Promise<RestoredLog[]> {
   const { path, identity, disk } = folder;
   await disk.remove(groupsPathOf(path));
   await disk.makeDirectory(groupsPathOf(path));
   const storage = await openFolder(folder, options.segmentBytes);
   const streams: RestoredLog[] = [];
   try {
-    await found(storage, identity, sources, options.address);
-    for (const source of sources) streams.push(await restoreStream(storage, source, options));
+    await found(storage, identity, contents, options.address);
+    for (const source of contents.sources) streams.push(await restoreStream(storage, source, options));
   } finally {
     await storage.close();
   }
@@ -158,11 +185,11 @@ async function fill(folder: NewNode, sources: readonly Source[], options: Restor
   return streams;
 }
 
-/** The new cluster's own group, with the record that names its member and its streams. */
+/** Creates group 0 with the new cluster's member, streams and accounts. */
 async function found(
   storage: LevelStorage,
   identity: NewNode['identity'],
-  sources: readonly Source[],
+  { sources, accounts }: Contents,
   address = '',
 ): Promise<void> {
   const { clusterId, actor, instance } = identity;
@@ -171,17 +198,23 @@ async function found(
   await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership: aloneWith(identity) });
   const alone = { replicas: [actor], leader: actor, founders: [], later: [] };
   const streams = sources
-    .map(({ stream: name, group: id, incarnation: own, wanted }): CatalogueEntry => {
-      const entry = { name, group: id, incarnation: own };
+    .map(({ stream: name, group: id, incarnation: own, wanted, initialSettings }): CatalogueEntry => {
+      const entry = { name, group: id, incarnation: own, ...(initialSettings && { initialSettings }) };
       return id === DEFAULT_GROUP ? entry : { ...entry, placement: { wanted, ...alone } };
     })
     .sort((a, b) => a.group - b.group);
   // Where the node is started, it says so itself.
   const founding: Founding = { clusterId, members: [{ actor, instance, address }], streams };
-  const payload = encodeContent(founding);
-  const unsealed = { kind: 'cluster', term: term(1), eventCount: 0, payloadBytes: payload.byteLength } as const;
-  const record = sealRecord(EMPTY_LOG_TAIL, unsealed, (target) => target.set(payload));
-  await storage.persist([{ group, records: [record], hardState: { term: record.term, vote: undefined } }]);
+  const records: LogRecord[] = [];
+  const append = (kind: RecordKind, content: object): void => {
+    const payload = encodeContent(content);
+    const unsealed = { kind, term: term(1), eventCount: 0, payloadBytes: payload.byteLength };
+    records.push(sealRecord(tailAfterAll(EMPTY_LOG_TAIL, records), unsealed, (target) => target.set(payload)));
+  };
+  append('cluster', founding);
+  for (const apiKey of accounts?.apiKeys ?? []) append('api-key', apiKey);
+  for (const user of accounts?.users ?? []) append('user', user);
+  await storage.persist([{ group, records, hardState: { term: term(1), vote: undefined } }]);
 }
 
 async function restoreStream(

@@ -5,6 +5,7 @@ export { authorize } from './auth/authorize.js';
 export { RateLimits } from './auth/rate-limits.js';
 export type { TokenUseCases } from './auth/tokens.js';
 export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
+export type { CatalogueBackup } from './backup/catalogue-backup.js';
 export type { CopyPart, RestoreUseCases } from './backup/restore.js';
 export {
   type AskNode,

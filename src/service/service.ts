@@ -6,6 +6,7 @@ import { AccessUseCases, confirmedAccounts } from './auth/access.js';
 import { LogIn } from './auth/log-in.js';
 import { type TokenOptions, TokenUseCases } from './auth/tokens.js';
 import { BackupUseCases } from './backup/backup.js';
+import { CatalogueBackup } from './backup/catalogue-backup.js';
 import { RestoreUseCases } from './backup/restore.js';
 import { type AskNode, ClusterUseCases, type ClusterView } from './cluster/cluster.js';
 import { StatusUseCases } from './cluster/status-events.js';
@@ -53,6 +54,7 @@ export class Service {
   readonly streams: StreamUseCases;
   readonly cluster: ClusterUseCases;
   readonly backups: BackupUseCases;
+  readonly catalogueBackup: CatalogueBackup;
   readonly restores: RestoreUseCases;
   readonly groups: GroupUseCases;
   readonly channels: ChannelUseCases;
@@ -85,6 +87,7 @@ export class Service {
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
     this.access = new AccessUseCases({ view, leader: calls.leader, passwords, logIn });
     this.tokens = new TokenUseCases({ ...options.tokens, logIn });
+    this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
     this.backups = new BackupUseCases({ streams, storage, reading, calls, clusterId: () => view().clusterId });
   }

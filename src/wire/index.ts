@@ -35,3 +35,4 @@ export * from './protobuf/messages.js';
 export * as proto from './protobuf/proto.js';
 export * from './protobuf/scan-message.js';
 export * from './text/index.js';
+export type { CatalogueCopy, CopiedStream } from './json/catalogue-copy.js';

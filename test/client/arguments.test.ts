@@ -103,6 +103,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [['1.1', { limit: '5' }], 'limit: '],
     [['1.1', { signal: 5 }], 'signal: '],
   ],
+  readCatalogue: [],
   readLog: [
     [[null], 'options: '],
     [[{ after: 5 }], 'after: '],
@@ -187,6 +188,7 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   readBatches: [],
   get: ['1.1'],
   trace: ['1.1'],
+  readCatalogue: [],
   readLog: [],
   restoreLog: ['a', COPY],
   namespaces: ['/**'],

@@ -35,7 +35,8 @@ test('every call is told that changes what operators look after, makes a copy of
       ' ',
     ),
     ...'CreateWebhook DeleteChannel DeleteGroup DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
-    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseWebhook ReadLog RemoveMember'.split(' '),
+    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseWebhook'.split(' '),
+    ...'ReadCatalogue ReadLog RemoveMember'.split(' '),
     ...'ReplayParked ResetGroup RestoreLog ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
     ...'SetGroup SetPassword SetStream SetWebhook TestWebhook TransferLeadership'.split(' '),
   ]);

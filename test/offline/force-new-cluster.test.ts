@@ -22,6 +22,7 @@ import {
   readAll,
   scratchDirectory,
 } from '../storage/fixture.js';
+import { scaled } from '../support/scale.js';
 
 const NEW_CLUSTER = 'd'.repeat(32);
 const NEW_INCARNATION = incarnationOf(NEW_CLUSTER, 'default');
@@ -114,7 +115,8 @@ test('a recovery killed at any change leaves the old node, or one that starts on
   await recover(await copyOf(t, original), whole);
   const needed = CHANGES_MAX - whole.changesLeft;
   const outcomes = { old: 0, begun: 0, done: 0 };
-  for (let changes = 0; changes < needed; changes++) {
+  // Before the plan exists, only the staging folder changes.
+  for (let changes = 0; changes < needed; changes += outcomes.begun === 0 ? scaled(5, 1) : 1) {
     let dir = await killedAfter(t, original, changes);
     const state = await stateOf(t, dir);
     outcomes[state]++;
@@ -158,7 +160,7 @@ async function stateOf(t: TestContext, dir: string): Promise<'old' | 'begun' | '
 test('a damaged plan is refused by start and recovery, with the way out', async (t) => {
   const original = await stoppedNode(t);
   let dir = original;
-  for (let changes = 1; (await stateOf(t, await copyOf(t, dir))) !== 'begun'; changes++)
+  for (let changes = 1; (await stateOf(t, await copyOf(t, dir))) !== 'begun'; changes += 15)
     dir = await killedAfter(t, original, changes);
   const plan = join(dir, 'node-1', 'recovery');
   await writeFile(plan, (await readFile(plan)).subarray(1));

@@ -28,7 +28,7 @@ async function stoppedNode(t: TestContext, writes: number) {
 
 async function assertRefusedAndUnchanged(t: TestContext, dataDir: string, database: string) {
   const [everything, stored] = [await filesIn(dataDir), await filesIn(database)];
-  await assert.rejects(inspectSurvivor({ dataDir, actor: 1 }), { code: 'DATA_LOSS' });
+  assert.equal((await inspectSurvivor({ dataDir, actor: 1 })).streams?.[0]?.lastIndex, 100);
   await verifyNode({ dataDir, actor: 1 });
   assert.deepEqual(await filesIn(dataDir), everything);
   await assert.rejects(openNode(t, dataDir, SEGMENT_BYTES), { code: 'DATA_LOSS' });

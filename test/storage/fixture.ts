@@ -64,7 +64,7 @@ export async function scratchDirectory(t: TestContext): Promise<string> {
 const undone = new WeakMap<TestContext, (() => Promise<void>)[]>();
 
 /** After a test, what was done last first: a directory goes when what works in it is closed, and not before. */
-function afterwards(t: TestContext, undo: () => Promise<void>): void {
+export function afterwards(t: TestContext, undo: () => Promise<void>): void {
   const undos = undone.get(t) ?? [];
   if (undos.length === 0) {
     undone.set(t, undos);

@@ -17,7 +17,9 @@ export interface CommittedEnd {
 }
 
 /** The end of the stream, confirmed where that can be had. Throws only what is not for want of a leader. */
-export async function committedEnd(stream: Stream): Promise<CommittedEnd> {
+export async function committedEnd(stream: {
+  readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'>;
+}): Promise<CommittedEnd> {
   try {
     return { index: await stream.group.confirmReadIndex(), confirmed: true };
   } catch (error) {

@@ -34,7 +34,7 @@ export const ENTRY_HEADER_BYTES = 12;
 
 const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
-/** Release ad8c9e0 deletes files with this suffix at startup, so the file does not outlast a journal that it replays. */
+/** Release ad8c9e0 deletes `*.new` files at startup, so this one never outlasts a journal that it replays. */
 export const JOURNAL_WITNESS = 'uses-journal.new';
 export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME, JOURNAL_WITNESS];
 

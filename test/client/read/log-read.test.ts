@@ -21,6 +21,7 @@ async function nodeWith(
   const requests: proto.ReadLogRequest[] = [];
   const handlers: Handlers<typeof proto.BackupServiceDefinition> = {
     restoreLog: async () => assert.fail('nothing is restored'),
+    readCatalogue: async () => assert.fail('the catalogue is not read'),
     readLog: async (request, sink) => {
       requests.push(request);
       const harm = mischief.shift();

@@ -25,6 +25,7 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
   'AccessService/RevokeApiKey': 'admin',
   'AccessService/RotateApiKey': 'admin',
   'AccessService/SetPassword': 'admin',
+  'BackupService/ReadCatalogue': 'admin',
   'BackupService/ReadLog': 'admin',
   'BackupService/RestoreLog': 'admin',
   'ChannelService/CreateChannel': 'manage',

@@ -113,7 +113,7 @@ test(
     await write('b', 'three');
     assert.equal((await backUp()).length, 3);
     const folders = readdirSync(directory).map((name) => name.replace(/@[0-9a-f]{8}$/, ''));
-    assert.deepEqual(folders.sort(), ['@streams', 'a', 'a', 'b', 'default'].sort());
+    assert.deepEqual(folders.sort(), ['@lock', '@streams', 'a', 'a', 'b', 'default'].sort());
     const checked = await flotilla(['restore', directory, '--verify-only']);
     assert.equal(checked.code, 0, checked.stderr);
 

@@ -154,6 +154,7 @@ test(
     const survivor = cluster.nodes.find(({ actor }) => !actorIds.includes(actor)) ?? assert.fail();
     await cluster.client({ hosts: survivor.address }).streams();
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    rmSync(folderOf(cluster, actorIds[0] ?? assert.fail()), { recursive: true });
     const recover = ['cluster', 'recover', '-d', cluster.dataDir, '-A', String(survivor.actor)];
     assert.match((await flotilla(recover)).stdout, new RegExp(`NO replica[^]*stream alone: on actor ${actorIds[0]}\n`));
     const { stdout } = await flotilla([...recover, '--yes-lose-events', '--json']);

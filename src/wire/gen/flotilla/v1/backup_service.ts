@@ -7,6 +7,14 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
+export interface ReadCatalogueRequest {
+}
+
+export interface ReadCatalogueResponse {
+  chunk: Uint8Array;
+  last: boolean;
+}
+
 export interface ReadLogRequest {
   stream: string;
   after: LogPosition | undefined;
@@ -59,6 +67,98 @@ export interface RestoreStart {
 export interface RestoreLogResponse {
   incarnation: string;
 }
+
+function createBaseReadCatalogueRequest(): ReadCatalogueRequest {
+  return {};
+}
+
+export const ReadCatalogueRequest: MessageFns<ReadCatalogueRequest> = {
+  encode(_: ReadCatalogueRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadCatalogueRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadCatalogueRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReadCatalogueResponse(): ReadCatalogueResponse {
+  return { chunk: new Uint8Array(0), last: false };
+}
+
+export const ReadCatalogueResponse: MessageFns<ReadCatalogueResponse> = {
+  encode(message: ReadCatalogueResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.chunk.length !== 0) {
+      writer.uint32(10).bytes(message.chunk);
+    }
+    if (message.last !== false) {
+      writer.uint32(16).bool(message.last);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadCatalogueResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadCatalogueResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.chunk = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.last = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBaseReadLogRequest(): ReadLogRequest {
   return { stream: "", after: undefined, incarnation: "" };
@@ -650,6 +750,14 @@ export const BackupServiceDefinition = {
       requestType: RestoreLogRequest as typeof RestoreLogRequest,
       requestStream: true,
       responseType: RestoreLogResponse as typeof RestoreLogResponse,
+      responseStream: true,
+      options: {},
+    },
+    readCatalogue: {
+      name: "ReadCatalogue",
+      requestType: ReadCatalogueRequest as typeof ReadCatalogueRequest,
+      requestStream: false,
+      responseType: ReadCatalogueResponse as typeof ReadCatalogueResponse,
       responseStream: true,
       options: {},
     },

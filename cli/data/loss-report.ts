@@ -1,0 +1,54 @@
+import type { Command } from 'commander';
+import type { StoppedNodeAddress, StreamLoss } from '../../src/offline/index.js';
+import { collect } from '../command-word.js';
+import type { Settings } from '../io/options.js';
+
+/** Without this flag, a repair or recovery is only previewed. */
+export const CONFIRMATION = '--yes-lose-events';
+
+export function addFromOption(command: Command): Command {
+  return command.option('--from <dir>', 'also search this data directory or quarantined folder; repeatable', collect);
+}
+
+export function fromOf(settings: Settings): readonly string[] {
+  const paths = settings.list('from') ?? [];
+  return paths.includes('') ? settings.refuse('from', 'it is empty') : paths;
+}
+
+/** A command line that can be pasted into a shell. */
+export function commandText(
+  words: string,
+  { dataDir, actor, from }: StoppedNodeAddress & { readonly from: readonly string[] },
+): string {
+  const quoted = (path: string): string => (/^[\w./@-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);
+  return `flotilla ${words} -d ${quoted(dataDir)} -A ${actor}${from.map((path) => ` --from ${quoted(path)}`).join('')}`;
+}
+
+/** One indented line for each kind of loss. Empty if nothing is lost. */
+export function lossText({ missing, isEndKnown, unreadableEntries, isStateLost }: StreamLoss, last: number): string {
+  const ranges = missing.map(({ firstCounter, lastCounter }) =>
+    firstCounter === lastCounter ? firstCounter : `${firstCounter}-${lastCounter}`,
+  );
+  const lines = [
+    ranges.length > 0 && `missing event ids, by counter: ${ranges.join(', ')}`,
+    !isEndKnown && `the end of the log is unknown: any events after counter ${last} are missing`,
+    unreadableEntries > 0 &&
+      `unreadable log entries: ${unreadableEntries}; check the settings, consumer groups and named producers`,
+    isStateLost && 'older settings, schemas, channels, consumer groups and webhooks are lost',
+  ];
+  return lines.map((line) => (line === false ? '' : `    ${line}\n`)).join('');
+}
+
+export function catalogueLossText(isComplete: boolean): string {
+  if (isComplete) return '';
+  return `
+Changes to the cluster's metadata may be lost. Review the streams, users and API keys:
+a deleted one may be back. A stream whose name is lost is called recovered-GROUP.
+`;
+}
+
+export function replacedText(directory: string | undefined): string {
+  return directory === undefined
+    ? ''
+    : `\nThe replaced files are in ${directory}. Delete them when you are satisfied.\n`;
+}

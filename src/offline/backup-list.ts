@@ -1,0 +1,117 @@
+import { join, resolve } from 'node:path';
+import { invalidArgument } from '../base/index.js';
+import type { Accounts } from '../machine/cluster/index.js';
+import { makeDirectories } from '../storage/directory/index.js';
+import { readCheckedFile, replaceCheckedFile, unlessDamaged } from '../storage/disk/index.js';
+import { lockDirectory, nodeDisk } from '../storage/level/index.js';
+import type { CopiedStream } from '../wire/index.js';
+import { BackupFolder } from './backup-folder.js';
+
+/** Stream names cannot contain `@`. */
+const LIST = '@streams';
+const LOCK = '@lock';
+const STREAM_FOLDER = /^[\w.-]+@[0-9a-f]{8}$/;
+
+/** The index of a cluster backup. Release ad8c9e0 reads and writes only `folder` and `replicas` of `streams`. */
+export interface BackupList {
+  readonly streams: readonly ListedStream[];
+  /** Streams that existed, but have no backup. */
+  readonly missing?: readonly ListedStream[];
+  readonly clusterId?: string;
+  /** The position of the newest catalogue that was copied. */
+  readonly index?: number;
+  readonly confirmed?: boolean;
+  readonly accounts?: Accounts & { readonly takenAt: string };
+}
+
+export interface ListedStream extends Pick<CopiedStream, 'wantedReplicas' | 'initialSettings'> {
+  readonly folder: string;
+  /** The number of replicas that the stream had. */
+  readonly replicas: number;
+}
+
+/** What a cluster backup contains besides its streams, and what it lacks. */
+export interface ClusterBackupSummary {
+  /** Null if the backup does not include the accounts. */
+  readonly accounts: { readonly users: number; readonly apiKeys: number; readonly takenAt: string } | null;
+  /** False if the list of streams and the accounts were copied without a majority. */
+  readonly confirmed: boolean;
+  /** Streams that existed during the last run, but were never copied. */
+  readonly missingStreams: readonly string[];
+}
+
+export function listingOf({
+  name,
+  incarnation,
+  actorIds,
+  wantedReplicas,
+  initialSettings,
+}: CopiedStream): ListedStream {
+  return { folder: `${name}@${incarnation.slice(0, 8)}`, replicas: actorIds.length, wantedReplicas, initialSettings };
+}
+
+export function nameOfListed({ folder }: ListedStream): string {
+  return folder.slice(0, folder.lastIndexOf('@'));
+}
+
+export function readBackupList(directory: string): Promise<BackupList | undefined> {
+  return readCheckedFile<BackupList>(nodeDisk, resolve(directory, LIST));
+}
+
+export function writeBackupList(directory: string, list: BackupList): Promise<void> {
+  return replaceCheckedFile(nodeDisk, join(directory, LIST), list);
+}
+
+/** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */
+export async function backupsIn(directory: string): Promise<{ path: string; replicas: number }[] | undefined> {
+  const list = await readBackupList(directory);
+  return list?.streams.map(({ folder, replicas }) => ({ path: resolve(directory, folder), replicas }));
+}
+
+/**
+ * Summarizes the accounts and omissions of a cluster backup. Returns undefined for any other directory.
+ *
+ * @example
+ * const summary = await describeClusterBackup('/backups/cluster');
+ */
+export async function describeClusterBackup(directory: string): Promise<ClusterBackupSummary | undefined> {
+  const list = await readBackupList(directory);
+  return list && summaryOfList(list);
+}
+
+export function summaryOfList({ accounts, confirmed = true, missing = [] }: BackupList): ClusterBackupSummary {
+  const counts = accounts && {
+    users: accounts.users.length,
+    apiKeys: accounts.apiKeys.length,
+    takenAt: accounts.takenAt,
+  };
+  return { accounts: counts ?? null, confirmed, missingStreams: missing.map(nameOfListed) };
+}
+
+/** The cluster id of each stream backup in a directory, by folder name. */
+export async function clustersByFolder(directory: string): Promise<Map<string, string>> {
+  const found = new Map<string, string>();
+  for (const name of (await nodeDisk.list(directory)).filter((each) => STREAM_FOLDER.test(each))) {
+    const manifest = (await unlessDamaged(BackupFolder.open(join(directory, name))))?.manifest;
+    if (manifest !== undefined) found.set(name, manifest.clusterId);
+  }
+  return found;
+}
+
+/** Creates the directory if necessary, and locks it until the returned function is called. */
+export async function holdClusterBackup(path: string): Promise<() => Promise<void>> {
+  await makeDirectories(path);
+  if ((await BackupFolder.open(path)).manifest !== undefined)
+    throw invalidArgument(`${path} is a single-stream backup; use another directory to back up all streams`);
+  const names = await nodeDisk.list(path);
+  const foreign = names.find(
+    (name) => !STREAM_FOLDER.test(name) && ![LOCK, `${LIST}.tmp`, 'lost+found'].includes(name),
+  );
+  if (foreign !== undefined && !names.includes(LIST))
+    throw invalidArgument(
+      `${path} is not a backup and contains ${JSON.stringify(foreign)}; specify an empty or new directory`,
+    );
+  const lock = await lockDirectory(join(path, LOCK));
+  if (lock === undefined) throw invalidArgument(`another backup to ${path} is in progress`);
+  return () => lock.release();
+}

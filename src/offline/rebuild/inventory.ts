@@ -1,0 +1,104 @@
+import { present } from '../../base/index.js';
+import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { unlessDamaged } from '../../storage/disk/index.js';
+import { nodeDisk } from '../../storage/level/index.js';
+import { olderCopyOf, Tombstones } from '../../storage/log/index.js';
+import { DEFAULT_GROUP } from '../../stream/index.js';
+import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../wire/index.js';
+import { contentOf } from '../group-view.js';
+import { withScratch } from '../held-node.js';
+import type { StoppedFolder } from '../new-cluster-membership.js';
+import { incarnationIn, type ReplicaCopy } from '../salvage/replica-copy.js';
+import type { ReplicaFolder, Sources } from '../salvage/replica-folder.js';
+import type { SalvagedLog } from '../salvage/salvaged-log.js';
+import { assess, NO_LOSS, type StreamLoss } from '../salvage/stream-loss.js';
+import { logOf, type Survey, surveyCluster } from '../salvage/survey.js';
+import { GroupVerification } from '../verify-group.js';
+
+/** The best surviving data for a node that is to continue alone. */
+export interface Inventory {
+  readonly sources: Sources;
+  /** The node's own `groups/`. */
+  readonly home: ReplicaFolder;
+  readonly survey: Survey;
+  /** The node's own group 0 is intact, is the most advanced one, and lists every stream. */
+  readonly isCatalogueInPlace: boolean;
+  /** The journal and the tombstones. */
+  readonly areSharedFilesIntact: boolean;
+  readonly streams: readonly InventoryStream[];
+  readonly lostStreams: readonly LostStream[];
+}
+
+export interface InventoryStream {
+  readonly entry: CatalogueEntry;
+  /** The directory of the most advanced replica. Empty if `default` has none. */
+  readonly source: string;
+  /** That replica is the node's own and is intact, so it need not be copied. */
+  readonly isInPlace: boolean;
+  readonly last: Pick<LogTail, 'index' | 'term'>;
+  readonly commitIndex: number;
+  readonly lastCounter: number;
+  readonly membership: Membership | undefined;
+  readonly loss: StreamLoss;
+}
+
+export interface LostStream {
+  readonly stream: string;
+  /** The members assigned a replica. */
+  readonly actorIds: readonly number[];
+}
+
+/** Verifies the best replica of every stream without changing anything. */
+export async function takeInventory({ identity }: StoppedFolder, sources: Sources): Promise<Inventory> {
+  const home = present(sources.folders[0], "the node's own folder comes first");
+  const isRolledBack = ({ folder, view }: ReplicaCopy): boolean =>
+    folder === home &&
+    olderCopyOf(contentOf(view.hardState.newest)?.boot ?? Number.POSITIVE_INFINITY, identity.stampedBoot) !== undefined;
+  const isInPlace = async ({ best }: SalvagedLog): Promise<boolean> =>
+    best.folder === home && !best.isReplacement && !isRolledBack(best) && (await isIntact(best));
+  const survey = await surveyCluster(sources);
+  const streams: InventoryStream[] = [];
+  const lostStreams: LostStream[] = [];
+  // A stream that was still being restored is not known to be complete.
+  for (const entry of survey.state.streams.filter(({ restoredBy }) => restoredBy === undefined)) {
+    const log = await logOf(sources, entry.group, entry.incarnation);
+    if (log !== undefined) {
+      const stream = await describe(entry, log, await isInPlace(log));
+      streams.push(isRolledBack(log.best) ? { ...stream, loss: { ...stream.loss, isEndKnown: false } } : stream);
+    } else if (entry.group === DEFAULT_GROUP) streams.push({ entry, ...EMPTY_STREAM });
+    else lostStreams.push({ stream: entry.name, actorIds: entry.placement?.replicas ?? [] });
+  }
+  const isCatalogueInPlace = survey.log !== undefined && !survey.hasUnlistedStreams && (await isInPlace(survey.log));
+  const tombstones = new Tombstones(nodeDisk, home.path).load(home.names).then(() => true);
+  const areSharedFilesIntact = (await unlessDamaged(tombstones)) === true && home.journal === 'intact';
+  return { sources, home, survey, isCatalogueInPlace, areSharedFilesIntact, streams, lostStreams };
+}
+
+const EMPTY_STREAM: Omit<InventoryStream, 'entry'> = {
+  source: '',
+  isInPlace: false,
+  last: EMPTY_LOG_TAIL,
+  commitIndex: 0,
+  lastCounter: 0,
+  membership: undefined,
+  loss: { ...NO_LOSS, isEndKnown: false, isStateLost: true },
+};
+
+async function describe(listed: CatalogueEntry, log: SalvagedLog, isInPlace: boolean): Promise<InventoryStream> {
+  const { view, tail, last, commitIndex, membership, isLastKnown } = log.best;
+  const { lastCounter, loss } = isInPlace
+    ? { lastCounter: tail.nextCounter - 1, loss: { ...NO_LOSS, isEndKnown: isLastKnown } }
+    : await assess(log);
+  const entry = { ...listed, incarnation: incarnationIn(view) ?? listed.incarnation };
+  return { entry, source: view.path, isInPlace, last, commitIndex, lastCounter, membership, loss };
+}
+
+async function isIntact({ folder, view }: ReplicaCopy): Promise<boolean> {
+  const found = folder.journaled.get(view.group) ?? [];
+  if (!found.every((each) => each.isIntact)) return false;
+  const journaled = new Map([[view.group, found.map(({ record }) => record)]]);
+  const { damages } = await withScratch((scratch) =>
+    new GroupVerification(view, scratch, () => undefined).run(journaled),
+  );
+  return damages.every(({ remedy }) => remedy === 'start');
+}

@@ -1,0 +1,110 @@
+import { join, resolve } from 'node:path';
+import { actorId, FlotillaError, type GroupId } from '../../base/index.js';
+import { requireKnownFormats } from '../../migrate/index.js';
+import {
+  groupsPathOf,
+  type NewClusterPlan,
+  nodePathOf,
+  readIdentity,
+  removePlan,
+  writeIdentity,
+  writePlan,
+} from '../../storage/directory/index.js';
+import type { Disk } from '../../storage/disk/index.js';
+import { lockDirectory, nodeDisk } from '../../storage/level/index.js';
+import { segmentsPath } from '../../storage/log/index.js';
+import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../storage/segment/index.js';
+import type { StoppedNodeAddress } from '../held-node.js';
+import { beginNewCluster, type NewCluster, type StoppedFolder } from '../new-cluster-membership.js';
+import type { Inventory } from './inventory.js';
+import { installStaged, stage } from './staging.js';
+
+/*
+ * A recovery or repair turns a node into the only member of its cluster:
+ *
+ * 1. Stage the replicas that must be copied or rebuilt. The node's data is still unchanged.
+ * 2. Write the plan. From here on, the node refuses to start until the plan is complete.
+ * 3. Install the staged replicas, and keep the replaced files in `replaced-N/`.
+ * 4. Write the new incarnations into the segment headers.
+ * 5. Append a configuration with only this node to each log, which commits all earlier records.
+ * 6. Write the cluster id into the identity, and remove the plan.
+ *
+ * Steps 3 to 6 are idempotent, so an interrupted run restarts at step 3.
+ */
+
+export interface NodeOnDisk extends StoppedNodeAddress {
+  /** Default: {@link nodeDisk}. */
+  readonly disk?: Disk;
+}
+
+/** Runs all steps. Returns the directory with the replaced files, if there are any. */
+export async function rebuild(
+  node: StoppedFolder,
+  inventory: Inventory,
+  cluster: NewCluster,
+): Promise<string | undefined> {
+  const replacedDirectory = await stage(node, inventory, cluster);
+  const groups = [...cluster.incarnations].map(([group, incarnation]) => ({ group, incarnation }));
+  const plan = { clusterId: cluster.clusterId, groups };
+  await writePlan(node.disk, node.path, plan);
+  await completePlan(node, plan);
+  return replacedDirectory;
+}
+
+export async function completePlan(node: StoppedFolder, { clusterId, groups }: NewClusterPlan): Promise<void> {
+  await installStaged(node);
+  for (const { group, incarnation } of groups) await renewIncarnation(node, group, incarnation);
+  const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
+  await beginNewCluster(node, { clusterId, incarnations });
+  const { promised: _, ...identity } = { ...node.identity, clusterId };
+  await writeIdentity(node.path, identity, node.disk);
+  await removePlan(node.disk, node.path);
+}
+
+/** Does not open the log, because after an interruption its segments have two incarnations. */
+async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, incarnation: string): Promise<void> {
+  const folder = join(groupsPathOf(path), String(group));
+  // A crash during a snapshot or a segment repair leaves further folders of segments, which startup may install.
+  const paths = (await disk.list(folder)).map((name) => join(folder, name));
+  for (const segments of paths.filter((each) => each.startsWith(segmentsPath(folder)))) {
+    for (const sequence of (await disk.list(segments)).flatMap((name) => segmentSequenceOf(name) ?? [])) {
+      const segment = join(segments, segmentName(sequence));
+      const header = await readHeader(disk, segment, group, sequence);
+      if (header !== undefined && header.incarnation !== incarnation)
+        await writeHeader(disk, segment, { ...header, incarnation });
+    }
+  }
+}
+
+/** A node that quarantined all its data and is waiting to rejoin counts as a member of its former cluster. */
+export async function memberFolder({ dataDir, actor, disk = nodeDisk }: NodeOnDisk): Promise<StoppedFolder> {
+  const path = nodePathOf(resolve(dataDir), actorId(actor));
+  const stored = await readIdentity(path, disk);
+  const clusterId = stored?.clusterId ?? stored?.predecessor?.clusterId;
+  if (stored === undefined || clusterId === undefined)
+    throw refused(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);
+  if (stored.actor !== actor) throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
+  const { predecessor: _, ...identity } = stored;
+  return { path, disk, identity: stored.clusterId === undefined ? { ...identity, clusterId } : stored };
+}
+
+export async function withLockedMember<Result>(
+  options: NodeOnDisk,
+  action: (folder: StoppedFolder) => Promise<Result>,
+): Promise<Result> {
+  const { path } = await memberFolder(options);
+  const lock = await lockDirectory(join(path, 'lock'));
+  if (lock === undefined)
+    throw refused(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
+  try {
+    await requireKnownFormats(path);
+    // The node may have changed its identity before it released the lock.
+    return await action(await memberFolder(options));
+  } finally {
+    await lock.release();
+  }
+}
+
+export function refused(why: string): FlotillaError {
+  return new FlotillaError('INVALID_ARGUMENT', `${why}. Nothing was changed`);
+}

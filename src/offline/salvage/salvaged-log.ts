@@ -1,0 +1,112 @@
+import { actorId, LIMITS, term } from '../../base/index.js';
+import { readBatch } from '../../event/index.js';
+import type { CounterRange } from '../../machine/stream/index.js';
+import { batchesOf, follows, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { type FoundRecord, hasIntactBody } from './found-records.js';
+import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';
+import type { LogStart, ReplicaCopy } from './replica-copy.js';
+
+/** A record of the salvaged log, and what was lost at its index. */
+export interface SalvagedRecord {
+  readonly record: LogRecord;
+  readonly missing: readonly CounterRange[];
+  /** The original is unreadable, so it may have been of any kind. */
+  readonly isUnreadable: boolean;
+}
+
+/** The most complete log of one Raft group: its most advanced replica, with gaps filled from the other replicas. */
+export class SalvagedLog {
+  readonly best: ReplicaCopy;
+  readonly start: LogStart;
+  private readonly others: readonly ReplicaCopy[];
+
+  private constructor(best: ReplicaCopy, others: readonly ReplicaCopy[], start: LogStart) {
+    this.best = best;
+    this.others = others;
+    this.start = start;
+  }
+
+  /** Compares logs as a Raft election does. Of equal copies, the earlier one wins. */
+  static async of(copies: readonly ReplicaCopy[]): Promise<SalvagedLog | undefined> {
+    const [best, ...others] = copies.toSorted(
+      (a, b) =>
+        b.last.term - a.last.term || b.last.index - a.last.index || Number(b.isLastKnown) - Number(a.isLastKnown),
+    );
+    if (best === undefined) return undefined;
+    let start = await best.start();
+    for (const other of others) {
+      if (!lacksState(start) || other.commitIndex < start.before.index) continue;
+      const alternative = await other.start();
+      if (!lacksState(alternative)) start = alternative;
+    }
+    return new SalvagedLog(best, others, start);
+  }
+
+  get isStateLost(): boolean {
+    return lacksState(this.start);
+  }
+
+  /** An unbroken chain of records with their original indexes and counters. Placeholders fill the remaining gaps. */
+  async *records(): AsyncGenerator<SalvagedRecord, void, undefined> {
+    // The two differ in their checksums from the first placeholder on.
+    let [original, tail] = [this.start.before, this.start.before];
+    let actor = actorId(1);
+    function* fillUntil(index: number, nextCounter: number): Generator<SalvagedRecord> {
+      while (tail.index < index) {
+        // Placeholders go as late as possible, so that no retention record points past a retained event.
+        const count = Math.max(0, nextCounter - tail.nextCounter - LIMITS.eventsPerBatch * (index - tail.index - 1));
+        const record = placeholderRecord(tail, term(Math.max(1, tail.term)), count, actor);
+        tail = tailAfter(record);
+        yield { record, missing: count === 0 ? [] : [[record.firstCounter, tail.nextCounter - 1]], isUnreadable: true };
+      }
+    }
+    for (let index = tail.index + 1; index <= this.best.last.index; index++) {
+      const found = await this.find(index, original);
+      if (found === undefined) continue;
+      if (found.record.eventCount > 0) actor = readBatch(found.record.payload, 0)?.header.actor ?? actor;
+      yield* fillUntil(index - 1, found.record.firstCounter);
+      const salvaged = salvagedAfter(tail, found);
+      [original, tail] = [tailAfter(found.record), tailAfter(salvaged.record)];
+      yield salvaged;
+    }
+    yield* fillUntil(this.best.tail.index, this.best.tail.nextCounter);
+  }
+
+  private async find(index: number, before: LogTail): Promise<FoundRecord | undefined> {
+    let partial: FoundRecord | undefined;
+    for (const copy of [this.best, ...this.others]) {
+      const found = await copy.recordAt(index);
+      if (found === undefined || !mayFollow(before, found.record)) continue;
+      if (!(await this.sharesHistory(copy, found.record))) continue;
+      if (found.isIntact) return found;
+      partial ??= found;
+    }
+    return partial;
+  }
+
+  /** An uncommitted record of another replica may belong to a history that a later leader replaced. */
+  private async sharesHistory(copy: ReplicaCopy, { index, checksum }: LogRecord): Promise<boolean> {
+    if (copy.last.term === this.best.last.term || index <= copy.commitIndex) return true;
+    return (await this.best.recordAt(index + 1))?.record.previousChecksum === checksum;
+  }
+}
+
+function lacksState({ before, state }: LogStart): boolean {
+  return before.index > 0 && state === undefined;
+}
+
+function mayFollow(before: LogTail, record: LogRecord): boolean {
+  if (record.index === before.index + 1) return follows(before, record);
+  return record.term >= before.term && record.firstCounter >= before.nextCounter;
+}
+
+function salvagedAfter(tail: LogTail, { record, isIntact }: FoundRecord): SalvagedRecord {
+  if (isIntact) {
+    const chained = follows(tail, record) ? record : resealed(tail, record, record.payload);
+    return { record: chained, missing: [], isUnreadable: false };
+  }
+  const missing = batchesOf(record)
+    .filter((batch) => !hasIntactBody(batch))
+    .map(({ header }): CounterRange => [header.baseCounter, header.baseCounter + header.count - 1]);
+  return { record: withPlaceholders(tail, record), missing, isUnreadable: false };
+}

@@ -1,0 +1,84 @@
+import { logIndex } from '../../base/index.js';
+import { encodeContent } from '../../machine/cluster/index.js';
+import { type CounterRange, joined, StreamMachine, without } from '../../machine/stream/index.js';
+import type { Checkpoint, LogTail } from '../../wire/index.js';
+import type { SalvagedLog } from './salvaged-log.js';
+
+/** What no surviving replica of a stream can provide. */
+export interface StreamLoss {
+  /** The missing events, as inclusive ranges of the counters in their ids. */
+  readonly missing: readonly { readonly firstCounter: number; readonly lastCounter: number }[];
+  /** If false, an unknown number of events after the stream's last counter may also be missing. */
+  readonly isEndKnown: boolean;
+  /** Log entries of unknown content. Besides events, they may have held changes to settings, groups or producers. */
+  readonly unreadableEntries: number;
+  /** True if the settings, schemas, channels, groups and webhooks from before the oldest segment are lost. */
+  readonly isStateLost: boolean;
+}
+
+export interface Assessment {
+  readonly firstCounter: number;
+  readonly lastCounter: number;
+  readonly loss: StreamLoss;
+}
+
+export const NO_LOSS: StreamLoss = { missing: [], isEndKnown: true, unreadableEntries: 0, isStateLost: false };
+
+/** Whether a salvage, repair or recovery found everything. */
+export function isLossless({ missing, isEndKnown, unreadableEntries, isStateLost }: StreamLoss): boolean {
+  return missing.length === 0 && isEndKnown && unreadableEntries === 0 && !isStateLost;
+}
+
+/** Reads the whole log. Events that retention had deleted do not count as missing. */
+export async function assess(log: SalvagedLog): Promise<Assessment> {
+  const { best, start, isStateLost } = log;
+  const machine = StreamMachine.decode(stateAtStart(log));
+  const ranges: CounterRange[] = [[0, start.before.nextCounter - 1]];
+  let unreadable = 0;
+  for await (const { record, missing, isUnreadable } of log.records()) {
+    machine.apply(record);
+    ranges.push(...missing);
+    if (isUnreadable) unreadable++;
+  }
+  const unreached = Math.max(0, best.last.index - machine.appliedIndex);
+  const missing = without(joined(ranges), [[0, machine.begin.firstCounter - 1]]);
+  return {
+    firstCounter: machine.begin.firstCounter,
+    lastCounter: machine.nextCounter - 1,
+    loss: {
+      missing: missing.map(([firstCounter, lastCounter]) => ({ firstCounter, lastCounter })),
+      isEndKnown: best.isLastKnown && unreached === 0,
+      unreadableEntries: unreadable + unreached,
+      isStateLost,
+    },
+  };
+}
+
+/** The checkpoint from which a salvaged stream is rebuilt. It has no members: the caller appends a configuration. */
+export function checkpointOf(log: SalvagedLog, incarnation: string): Checkpoint {
+  const { before } = log.start;
+  const membership = { voters: [], outgoing: [], learners: [], members: [] };
+  return {
+    incarnation,
+    before,
+    membership,
+    membershipIndex: logIndex(0),
+    state: beginningAt(before, stateAtStart(log)),
+  };
+}
+
+/** If the oldest segment is gone, the state must stop offering its events. The state's first line is JSON. */
+function beginningAt({ index, nextCounter }: LogTail, state: Uint8Array): Uint8Array {
+  const lineEnd = state.includes(0x0a) ? state.indexOf(0x0a) : state.byteLength;
+  const line = JSON.parse(Buffer.from(state.subarray(0, lineEnd)).toString()) as object;
+  return Buffer.concat([
+    encodeContent({ ...line, begin: { firstCounter: nextCounter, index } }),
+    state.subarray(lineEnd),
+  ]);
+}
+
+function stateAtStart({ start: { before, state } }: SalvagedLog): Uint8Array {
+  const { index, nextCounter, timeMs } = before;
+  const blank = encodeContent({ index, nextCounter, timeMs, begin: { firstCounter: 1, index: 0 } });
+  return state ?? Buffer.concat([blank, Buffer.from('\n')]);
+}

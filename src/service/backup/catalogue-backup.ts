@@ -1,0 +1,39 @@
+import { type Caller, FlotillaError } from '../../base/index.js';
+import { isHeldBy } from '../../machine/cluster/index.js';
+import type { CatalogueCopy } from '../../wire/index.js';
+import { authorize } from '../auth/authorize.js';
+import type { ClusterView } from '../cluster/cluster.js';
+import { requireCluster } from '../cluster/members.js';
+import { committedEnd } from '../read/read-position.js';
+
+/** Copies the cluster's metadata for a backup. */
+export class CatalogueBackup {
+  private readonly view: () => ClusterView;
+
+  constructor(view: () => ClusterView) {
+    this.view = view;
+  }
+
+  /** The result includes credential hashes, so it needs the permission that can also replace any credential. */
+  async read(caller: Caller): Promise<CatalogueCopy> {
+    authorize(caller, 'admin');
+    const cluster = requireCluster(this.view());
+    const { index, confirmed } = await committedEnd(cluster);
+    const { clusterId, members, streams, apiKeys, users } = cluster.state;
+    if (clusterId === '') throw new FlotillaError('NOT_READY', 'this node has no list of streams yet; try again');
+    const complete = streams.filter(({ restoredBy }) => restoredBy === undefined);
+    return {
+      clusterId,
+      index,
+      confirmed,
+      streams: complete.map((entry) => ({
+        name: entry.name,
+        incarnation: entry.incarnation,
+        actorIds: members.map(({ actor }) => actor).filter((actor) => isHeldBy(entry, actor)),
+        wantedReplicas: entry.placement?.wanted,
+        initialSettings: entry.initialSettings,
+      })),
+      accounts: { apiKeys, users },
+    };
+  }
+}

@@ -1,0 +1,25 @@
+import type { Accounts } from '../../machine/cluster/index.js';
+import type { InitialSettings } from '../../machine/stream/index.js';
+
+/** The cluster metadata that a backup needs besides the streams' logs. */
+export interface CatalogueCopy {
+  readonly clusterId: string;
+  /** The position in the cluster's own log. Of two copies, the newer one has the higher index. */
+  readonly index: number;
+  /** True if a majority confirmed that the copy is current. */
+  readonly confirmed: boolean;
+  readonly streams: readonly CopiedStream[];
+  /** Includes password and secret hashes. */
+  readonly accounts: Accounts;
+}
+
+export interface CopiedStream {
+  readonly name: string;
+  readonly incarnation: string;
+  /** The nodes that have a replica. */
+  readonly actorIds: readonly number[];
+  /** The configured number of replicas. Absent if every member has one. */
+  readonly wantedReplicas?: number | undefined;
+  /** The settings given at creation. They apply only if the stream's log has none yet. */
+  readonly initialSettings?: InitialSettings | undefined;
+}
