@@ -3,6 +3,7 @@ import { groupId } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
 import type { DumpEnd } from '../../src/offline/index.js';
+import { SYSTEM_GLOBS } from '../events/system-globs.js';
 import { addDirectoryOptions, clientCommand, nodesMeant, Settings, streamOf, withReader } from '../io/options.js';
 import { Output, warn } from '../io/output.js';
 
@@ -19,11 +20,6 @@ first corrupt record; use "flotilla salvage" to read past it.
 Examples:
   $ flotilla dump -d /var/lib/flotilla -A 3 | sha256sum
   $ flotilla dump -H node2 --through 100000`;
-
-/** Wildcards skip components with a leading dot, so each number of such components needs its own globs. */
-export const SYSTEM_GLOBS: readonly string[] = [0, 1, 2, 3, 4, 5]
-  .map((dotted) => `/$*${'/**/.*'.repeat(dotted)}`)
-  .flatMap((glob) => [glob, `${glob}/**`]);
 
 /** `flotilla dump`: one copy of a stream in a form that compares byte by byte. */
 export function dumpCommand(): Command {

@@ -1,8 +1,12 @@
 import type { Command } from 'commander';
+import { FlotillaError } from '../../src/base/index.js';
+import type { FlotillaClient } from '../../src/client/index.js';
+import { DEFAULT_GLOB } from '../../src/event/index.js';
 import { clientCommand, pathOf, Settings, withReader } from '../io/options.js';
-import { Output, withProgress } from '../io/output.js';
+import { EXIT, Output, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
-import { addReadOptions, jobOf, runConsume } from './consume.js';
+import { addReadOptions, type ConsumeJob, jobOf, runConsume } from './consume.js';
+import { SYSTEM_GLOBS, systemEventsText } from './system-globs.js';
 
 const HELP = `Exports the events that exist when the command starts, in the format of
 "flotilla consume --json". Load them with "flotilla import".
@@ -15,17 +19,46 @@ Examples:
 /** `flotilla export`: events as JSON, one per line. */
 export function exportCommand(): Command {
   const command = addReadOptions(clientCommand('export', 'export events as JSON lines', HELP))
+    .option('--system', 'include system events, such as dead letters and parked events')
     .option('--json', 'accepted for consistency; an export is always JSON')
     .option('-o, --output <file>', 'output file, which appears only when complete (default: stdout)');
   return command.action(async () => {
     const settings = new Settings(command);
     settings.flag('json');
-    const job = await jobOf(settings, { tail: false, json: true, verbose: false });
+    const asked = await jobOf(settings, { tail: false, json: true, verbose: false });
+    const hasSystem = settings.flag('system');
+    if (hasSystem && asked.channel !== undefined)
+      settings.refuse('system', 'cannot be combined with --channel, which has its own filter');
+    const job = hasSystem ? { ...asked, glob: [asked.glob ?? DEFAULT_GLOB, SYSTEM_GLOBS].flat() } : asked;
     const file = pathOf(settings, 'output');
-    process.exitCode = await withReader(settings, (client) =>
-      file === undefined || file === '-' || file === '/dev/stdout'
+    process.exitCode = await withReader(settings, async (client) => {
+      const omission = await omissionOf(client, job);
+      const exit = await (file === undefined || file === '-' || file === '/dev/stdout'
         ? runConsume(client, job, new Output())
-        : withProgress(`writing ${file}`, () => writeToFile(file, (output) => runConsume(client, job, output))),
-    );
+        : withProgress(`writing ${file}`, () => writeToFile(file, (output) => runConsume(client, job, output))));
+      if (exit === EXIT.success && omission !== undefined) warn(omission);
+      return exit;
+    });
   });
+}
+
+/** Describes the system events in the exported range, unless the user chose the namespaces or the number of events. */
+async function omissionOf(
+  client: FlotillaClient,
+  { json: _, verbose: __, ...read }: ConsumeJob,
+): Promise<string | undefined> {
+  if (read.glob !== undefined || read.channel !== undefined || read.limit || read.last) return undefined;
+  let count = 0;
+  try {
+    for await (const events of client.readBatches({ ...read, glob: SYSTEM_GLOBS })) count += events.length;
+  } catch (error) {
+    // The export itself may still succeed, or at least output the events before a corrupt one.
+    if (
+      !(error instanceof FlotillaError) ||
+      !['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'DATA_LOSS'].includes(error.code)
+    )
+      throw error;
+    return `system events are omitted, and could not be counted: ${error.message}`;
+  }
+  return count === 0 ? undefined : `omitted ${systemEventsText(count)}; use --system to include them`;
 }

@@ -2,7 +2,14 @@ import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { actorId, type Counter, counter, finish, firstWhere, LIMITS } from '../../src/base/index.js';
 import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import { checkNewEvent, type EventId, formatEventId, type NewEvent } from '../../src/event/index.js';
+import {
+  checkNamespace,
+  checkNewEvent,
+  type EventId,
+  formatEventId,
+  isSystemNamespace,
+  type NewEvent,
+} from '../../src/event/index.js';
 import { compileFilter, type ExportedEvent, exportedEventFromJson, type Filter } from '../../src/wire/index.js';
 import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
@@ -10,9 +17,11 @@ import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
 import { isCallFull, LineCalls } from './line-calls.js';
 import { JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines, textUntil } from './lines.js';
+import { systemEventsText } from './system-globs.js';
 
 const HELP = `Events get new ids and timestamps. To preserve them, use "flotilla backup" instead.
-If an import fails, it reports the last imported line.
+If an import fails, it reports the last imported line. The output of "flotilla dump"
+and "flotilla salvage" is also accepted.
 
 A parent id is remapped if the parent appears earlier in the import. Otherwise it is
 dropped and counted. An event must wait for its parent's new id, so a long chain
@@ -28,6 +37,7 @@ export function importCommand(): Command {
   const command = addFilterOptions(clientCommand('import', 'append events from an export', HELP))
     .argument('[file]', 'file of JSON lines, or - for stdin (default: stdin)')
     .option('--keep-parents', 'keep parent ids unchanged')
+    .option('--system-prefix <namespace>', 'import system events below this namespace instead of skipping them')
     .option('--dry-run', 'validate the input without appending')
     .option('--json', 'print the result as JSON');
   return command.action(async (path: string | undefined) => {
@@ -37,6 +47,7 @@ export function importCommand(): Command {
       source: await openInput(path === '-' ? undefined : path),
       filter: compileFilter({ globs, types, ...terms }),
       json: settings.flag('json'),
+      systemPrefix: settings.checkedText('system-prefix', (text) => checkNamespace(text, 'prefix')),
       keepParents: settings.flag('keep-parents'),
     };
     // Like produce it stays with the node that it was pointed at.
@@ -52,6 +63,7 @@ export interface ImportJob {
   readonly source: Readable;
   readonly filter: Filter;
   readonly json: boolean;
+  readonly systemPrefix: string | undefined;
   readonly keepParents: boolean;
 }
 
@@ -71,6 +83,7 @@ class ImportRun {
   private oldIds: (EventId | undefined)[] = [];
   private waitingIds = new Set<string>();
   private lostParents = 0;
+  private skipped = 0;
   private imported = 0;
 
   constructor(client: FlotillaClient | undefined, job: ImportJob, say: (doing: string) => void) {
@@ -94,6 +107,8 @@ class ImportRun {
     } catch (error) {
       failure = error;
     }
+    if (this.skipped > 0)
+      warn(`skipped ${systemEventsText(this.skipped)}; use --system-prefix to import them under another namespace`);
     if (this.lostParents > 0)
       warn(
         `${this.lostParents} events lost their parent id because the parent is not earlier in the import; ` +
@@ -115,11 +130,14 @@ class ImportRun {
 
   private async importAll(): Promise<void> {
     const lines = linesOf(textUntil(this.stop.signal, this.job.source), JSON_LINE_BYTES);
+    const parse = (line: Uint8Array, field: string): ExportedEvent | undefined =>
+      exportedEventOf(line, field, this.job.systemPrefix);
     let refusal: unknown;
-    for await (const some of untilFailure(readLines(lines, exportedEventOf), (error) => (refusal = error))) {
+    for await (const some of untilFailure(readLines(lines, parse), (error) => (refusal = error))) {
       for (const line of some) {
         if (this.stop.signal.aborted) return;
-        if (isSelected(this.job.filter, line.value)) await this.add(line);
+        if (isSystemNamespace(line.value.event.namespace)) this.skipped++;
+        else if (isSelected(this.job.filter, line.value)) await this.add(line);
       }
     }
     if (!this.stop.signal.aborted) await this.send();
@@ -189,10 +207,17 @@ function isSelected({ namespaces, condition }: Filter, { event, timestamp }: Exp
   return finish(condition({ id, timestampMs, namespace, parentId, type, contentType, metadata, data }));
 }
 
-function exportedEventOf(line: Uint8Array, field: string): ExportedEvent | undefined {
+const DUMP_HEADER = /^\{"stream":"[\w.-]+","incarnation":"[0-9a-f]{32}"\}\s*$/;
+
+function exportedEventOf(line: Uint8Array, field: string, systemPrefix: string | undefined): ExportedEvent | undefined {
   const text = jsonText(line, field);
-  if (text === undefined) return undefined;
-  const exported = exportedEventFromJson(text, field);
+  if (text === undefined || DUMP_HEADER.test(text)) return undefined;
+  let exported = exportedEventFromJson(text, field);
+  const { id, event } = exported;
+  if (id !== undefined && isSystemNamespace(event.namespace)) {
+    if (systemPrefix === undefined) return exported;
+    exported = { ...exported, event: { ...event, namespace: systemPrefix.replace(/\/$/, '') + event.namespace } };
+  }
   checkNewEvent(exported.event, { eventDataBytes: LIMITS.eventDataBytesMax }, field);
   return exported;
 }

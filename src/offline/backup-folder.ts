@@ -35,8 +35,8 @@ export interface RecordsFile extends BackupFile {
   readonly tail: LogTail;
 }
 
-/** The manifest format of a backup that holds records of release a8c31cb. Release ad8c9e0 would misread them. */
-export const MIGRATED_MANIFEST = 2;
+/** The manifest format of a backup that holds data which release ad8c9e0 would misread. */
+export const VERSION_4_MANIFEST = 2;
 
 /** Lists a backup's contents. Unlisted files are ignored. */
 export interface BackupManifest {
@@ -84,7 +84,7 @@ export class BackupFolder {
     return new BackupFolder(
       path,
       disk,
-      await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST), MIGRATED_MANIFEST),
+      await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST), VERSION_4_MANIFEST),
     );
   }
 
@@ -120,11 +120,11 @@ export class BackupFolder {
     return decoded;
   }
 
-  /** Whether the backup may hold records of release a8c31cb. */
-  async hasLegacyData(): Promise<boolean> {
+  /** Whether the backup may hold records of release a8c31cb, or use features of 0.2.0. */
+  async needsVersion4(): Promise<boolean> {
     const { format, checkpoint } = this.requireManifest();
     const start = Buffer.from((await this.readWhole(checkpoint)).subarray(0, 32)).toString();
-    return format === MIGRATED_MANIFEST || start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
+    return format === VERSION_4_MANIFEST || start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
   }
 
   /** The records of a file, verified; `before` is what the first of them must follow. */

@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import type { FlotillaClient, LogStart } from '../client/index.js';
-import { isLegacyState, marksLegacyRange } from '../machine/stream/index.js';
+import { isLegacyState, recordNeedsVersion4, StreamMachine, stateNeedsVersion4 } from '../machine/stream/index.js';
 import { replaceFile } from '../storage/disk/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, tailAfter } from '../wire/index.js';
 import {
@@ -9,11 +9,11 @@ import {
   type BackupManifest,
   CHECKPOINT,
   holdBackupFolder,
-  MIGRATED_MANIFEST,
   type RecordsFile,
   recordsFileName,
   sha256Of,
   tailOf,
+  VERSION_4_MANIFEST,
 } from './backup-folder.js';
 
 /** Summarizes a backup's contents. */
@@ -222,8 +222,9 @@ export class BackupWriter {
       throw new FlotillaError('INTERNAL', 'a new backup needs what its first record builds on');
     await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
     const { before, state } = decodeCheckpoint(checkpoint);
+    const needsVersion4 = isLegacyState(state) || stateNeedsVersion4(StreamMachine.decode(state));
     return new BackupWriter(options, {
-      ...(isLegacyState(state) && { format: MIGRATED_MANIFEST }),
+      ...(needsVersion4 && { format: VERSION_4_MANIFEST }),
       ...subject,
       confirmed: false,
       begin: before,
@@ -235,7 +236,7 @@ export class BackupWriter {
   /** The record that follows the last one. A promise where a file is full and is written. */
   add(record: LogRecord): Promise<void> | undefined {
     const { bytes } = record;
-    if (marksLegacyRange(record)) this.manifest = { ...this.manifest, format: MIGRATED_MANIFEST };
+    if (recordNeedsVersion4(record)) this.manifest = { ...this.manifest, format: VERSION_4_MANIFEST };
     if (this.used > 0 && this.used + bytes.byteLength > this.fileBytes)
       return this.flush(false).then(() => this.add(record));
     this.tail = tailAfter(record);

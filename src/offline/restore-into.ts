@@ -48,7 +48,7 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
       onProgress?.(tail.nextCounter - 1);
     }
   }
-  const format = (await backup.hasLegacyData()) ? CHECKPOINT_FORMATS.migrated : CHECKPOINT_FORMATS.plain;
+  const format = (await backup.needsVersion4()) ? CHECKPOINT_FORMATS.migrated : CHECKPOINT_FORMATS.plain;
   const copy = { checkpoint: encodeCheckpoint(checkpoint, format), records };
   const { incarnation } = await client.restoreLog(stream, copy, { replicas });
   return {

@@ -9,6 +9,7 @@ export * from './filter/filter.js';
 export { parsePointInTime } from './filter/point-in-time.js';
 export * from './filter/times.js';
 export { portableTerm } from './filter/where-term.js';
+export type { CatalogueCopy, CopiedStream } from './json/catalogue-copy.js';
 export * from './json/cloud-events.js';
 export {
   type EventJson,
@@ -35,4 +36,3 @@ export * from './protobuf/messages.js';
 export * as proto from './protobuf/proto.js';
 export * from './protobuf/scan-message.js';
 export * from './text/index.js';
-export type { CatalogueCopy, CopiedStream } from './json/catalogue-copy.js';

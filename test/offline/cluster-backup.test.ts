@@ -131,3 +131,28 @@ test('a cluster backup refuses unsuitable directories, records omissions and nev
     rmSync(join(directory, '@streams'), { force: true });
   }
 });
+
+test('dump has the system events, and export and import report those that they omit', async (t) => {
+  const dataDir = await scratchDirectory(t);
+  const node = await runNode(t, dataDir);
+  const client = node.client();
+  await client.setStream({ schemas: { '/**/*': { type: 'object' } }, deadLetters: true });
+  for (const data of ['{}', 'not json', '{}']) await client.produce({ namespace: '/a/.b', data });
+  await client.createStream('copy');
+  const run = (args: string[], stdin = '') => runCli([...args, '-H', node.address], { stdin });
+  const [dump, exported, complete] = await Promise.all([run(['dump']), run(['export']), run(['export', '--system'])]);
+  assert.deepEqual(
+    [dump, exported, complete].map(({ stdout }) => stdout.match(/"id"/g)?.length),
+    [3, 2, 3],
+  );
+  assert.deepEqual([dump.stderr, complete.stderr], ['', '']);
+  assert.match(exported.stderr, /omitted 1 system event.*--system/);
+  assert.match((await run(['import', '--dry-run'], dump.stdout)).stderr, /skipped 1 system event/);
+  assert.equal(
+    (await run(['import', '--stream', 'copy', '--system-prefix', '/old'], dump.stdout)).stdout,
+    'Imported 3 events\n',
+  );
+  assert.match((await linesOf(node.client({ stream: 'copy' }), '/old/$dead/a/.b')).join(), /not json$/);
+  await node.stop();
+  assert.equal((await runCli(['dump', '-d', dataDir])).stdout, dump.stdout);
+});

@@ -10,4 +10,5 @@ export * from './recent-events.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';
+export * from './version-4.js';
 export * from './webhooks.js';

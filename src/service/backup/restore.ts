@@ -89,8 +89,10 @@ export class RestoreUseCases {
   }
 
   private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
-    if (log.hasLegacyData)
-      await this.options.view().cluster?.requireVersion(VERSION_4, 'restoring data written by release a8c31cb');
+    if (log.needsVersion4)
+      await this.options
+        .view()
+        .cluster?.requireVersion(VERSION_4, 'restoring data written by release a8c31cb, or with features of 0.2.0,');
     await log.finish();
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
   }

@@ -1,6 +1,13 @@
 import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type Seat } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../machine/stream/index.js';
+import {
+  LEGACY_RULES_END,
+  LEGACY_RULES_START,
+  recordNeedsVersion4,
+  rulesAfter,
+  STREAM_KIND,
+  stateNeedsVersion4,
+} from '../../machine/stream/index.js';
 import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
 import {
   decodeCheckpoint,
@@ -36,7 +43,7 @@ export class RestoredLog {
   private readonly options: RestoredLogOptions;
   private readonly pieces: Uint8Array[] = [];
   private pieceBytes = 0;
-  private sawLegacy = false;
+  private sawVersion4 = false;
   private log: OpenLog | undefined;
 
   constructor(options: RestoredLogOptions) {
@@ -46,9 +53,9 @@ export class RestoredLog {
     this.options = options;
   }
 
-  /** Whether the copy holds data of release a8c31cb, which replicas below cluster version 4 would misread. */
-  get hasLegacyData(): boolean {
-    return this.sawLegacy;
+  /** Whether the copy holds data that replicas below cluster version 4 would misread. */
+  get needsVersion4(): boolean {
+    return this.sawVersion4;
   }
 
   async addCheckpoint(piece: Uint8Array): Promise<void> {
@@ -90,7 +97,7 @@ export class RestoredLog {
     const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
     const isWhole = before.index === 0;
     const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
-    this.sawLegacy = machine.isLegacy;
+    this.sawVersion4 = stateNeedsVersion4(machine);
     const membership: Membership = {
       voters: [self.actor],
       outgoing: [],
@@ -112,7 +119,7 @@ export class RestoredLog {
       throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
     const record = sealedBehind(log, copied);
     ofCopy(`record ${record.index}`, () => log.machine.apply(record));
-    this.sawLegacy ||= log.machine.isLegacy;
+    this.sawVersion4 ||= ofCopy(`record ${record.index}`, () => recordNeedsVersion4(record));
     log.copied = tailAfter(copied);
     log.tail = tailAfter(record);
     return record;

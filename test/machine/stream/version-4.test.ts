@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BATCH_HEADER_BYTES, PROGRESS_FLAG } from '../../../src/event/index.js';
+import { encodeContent } from '../../../src/machine/content.js';
+import { recordNeedsVersion4 } from '../../../src/machine/stream/index.js';
+
+function progress(content: object): Uint8Array {
+  const body = encodeContent(content);
+  const header = Buffer.alloc(BATCH_HEADER_BYTES);
+  header.writeUInt8(PROGRESS_FLAG, 1);
+  header.writeUInt32LE(body.byteLength, 44);
+  return Buffer.concat([header, body]);
+}
+
+test('only records with fields unknown to ad8c9e0 need version 4', () => {
+  const change = { action: 'set', name: 'billing' };
+  assert.equal(recordNeedsVersion4({ kind: 'group', payload: encodeContent(change) }), false);
+  assert.equal(recordNeedsVersion4({ kind: 'group', payload: encodeContent({ ...change, isPaused: true }) }), true);
+  assert.equal(recordNeedsVersion4({ kind: 'events', payload: progress({ position: 1 }) }), false);
+  assert.equal(recordNeedsVersion4({ kind: 'events', payload: progress({ deferred: [['/a', 1]] }) }), true);
+});
