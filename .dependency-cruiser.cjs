@@ -55,6 +55,7 @@ const OWNERS = {
   '@peculiar/asn1-x509': 'src/security',
   jsonwebtoken: 'src/security',
   ajv: 'src/schema',
+  '@eslint-community/regexpp': 'src/schema',
   re2js: 'src/schema',
   ws: 'src/http',
   rapidoc: 'src/http',

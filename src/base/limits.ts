@@ -100,18 +100,20 @@ export const LIMITS = {
   eventSchemas: 64,
   eventSchemaBytes: 64 * KiB,
   eventSchemasBytes: 256 * KiB,
-  /** Values that a schema consists of, what it refers to counted each time: to compile them holds the event loop. */
-  schemaValues: 1000,
+  /** Subschemas and constraints of a schema. Compiling them blocks the event loop. */
+  schemaKeywords: 1000,
   /** Characters of all patterns of a schema, what they repeat written out: to compile them does, too. */
   patternSteps: 3000,
   /** What each pattern remembers of the texts that it was held against. */
   patternStateBytes: 64 * KiB,
   /** Data of an event that has a schema: nothing can interrupt JSON.parse … */
   schemaDataBytes: 256 * KiB,
-  /** … nor what holds it against the schema: values of the one times values of the other … */
+  /** … nor can validation, which is limited to this many steps … */
   schemaSteps: 4_000_000,
   /** … and so many values within each other. */
   schemaDepth: 200,
+  /** Nested references while validating one event. */
+  schemaCallDepth: 800,
   /** Dead letters of one batch: each is longer than the event that was sent, and all have to fit into a message. */
   deadLettersPerBatch: 256,
   /** Batches of a stream that wait until their events were held against schemas, or the filters of who listens. */

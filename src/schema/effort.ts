@@ -1,14 +1,19 @@
 import { LIMITS } from '../base/index.js';
 
-/** A value takes more than the effort that there is for one. */
+/** Validating a value would exceed a limit. */
 export class TooMuchEffort extends Error {}
 
-/** What it takes to hold one value against a schema: counted, not timed, or a busy machine would refuse more. */
+/** The steps for listing one key of an object. */
+export const KEY_STEPS = 8;
+
+/** The work of validating one value. It is counted instead of timed, or a busy machine would refuse more. */
 export class Effort {
   private steps = 0;
+  private depth = 0;
 
   begin(): void {
     this.steps = 0;
+    this.depth = 0;
   }
 
   /** Throws {@link TooMuchEffort}. */
@@ -17,17 +22,20 @@ export class Effort {
     if (this.steps > LIMITS.schemaSteps)
       throw new TooMuchEffort(`takes more than ${LIMITS.schemaSteps} steps to check: send less, or ask for less`);
   }
+
+  /** Begins a nested call. Throws {@link TooMuchEffort}. */
+  enter(steps: number): void {
+    this.spend(steps);
+    if (++this.depth > LIMITS.schemaCallDepth)
+      throw new TooMuchEffort(`needs more than ${LIMITS.schemaCallDepth} levels of references to check`);
+  }
+
+  leave(): void {
+    this.depth--;
+  }
 }
 
-/**
- * How many values there are in this one, itself included; a long text counts as several. Throws {@link TooMuchEffort}
- * where they are nested too deeply.
- */
-export function countValues(value: unknown, depth = 1): number {
-  if (typeof value === 'string') return 1 + value.length / 16;
-  if (typeof value !== 'object' || value === null) return 1;
-  if (depth > LIMITS.schemaDepth) throw new TooMuchEffort(`is nested more than ${LIMITS.schemaDepth} levels deep`);
-  let count = 1;
-  for (const each of Object.values(value)) count += countValues(each, depth + 1);
-  return count;
+export function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((each) => isDeeperThan(levels - 1, each));
 }

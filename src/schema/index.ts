@@ -1,2 +1,4 @@
-export { JsonSchema, type Violation } from './json-schema.js';
+export { JsonSchema } from './json-schema.js';
 export { SchemaError } from './schema-error.js';
+export { loadingOnVersion3 } from './version-3.js';
+export type { Violation } from './violation.js';

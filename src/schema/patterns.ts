@@ -3,27 +3,29 @@ import type * as Re2 from 're2js';
 import { LIMITS, messageOf } from '../base/index.js';
 import { excerpt } from '../event/index.js';
 import type { Effort } from './effort.js';
+import { type Re2Pattern, translatePattern } from './pattern-syntax.js';
 
 interface Pattern {
   test(text: string): boolean;
-  /** Ajv takes patterns for one where this is the same. */
+  /** Ajv treats patterns with the same string as one. */
   toString(): string;
 }
 
-/**
- * The patterns of one schema. RE2 goes through a text once, where RegExp tries one way after the other, and for some
- * patterns they are more than can be counted.
- */
+/** The patterns of one schema. RE2 reads a text once, whereas RegExp backtracks and can take exponential time. */
 export class Patterns {
   private readonly effort: Effort;
+  private readonly stepsMax: number;
+  private readonly translate: (source: string) => Re2Pattern;
   private readonly known = new Map<string, Pattern>();
   private steps = 0;
 
-  constructor(effort: Effort) {
+  constructor(effort: Effort, stepsMax: number, translate = translatePattern) {
     this.effort = effort;
+    this.stepsMax = stepsMax;
+    this.translate = translate;
   }
 
-  /** Throws a SyntaxError, which says what is wrong. */
+  /** Throws a SyntaxError that names the cause. */
   compile(source: string): Pattern {
     const pattern = this.known.get(source) ?? this.compileNew(source);
     this.known.set(source, pattern);
@@ -31,48 +33,43 @@ export class Patterns {
   }
 
   private compileNew(source: string): Pattern {
-    const steps = stepsOf(source);
+    if (source.length > this.stepsMax)
+      throw new SyntaxError(`the pattern ${excerpt(source)} is longer than ${this.stepsMax} characters`);
+    const translated = this.translate(source);
+    const { steps, lookaround } = translated;
     this.steps += steps;
-    if (this.steps > LIMITS.patternSteps)
-      throw new SyntaxError(`its patterns have more than ${LIMITS.patternSteps} steps with repetitions expanded`);
-    const set = compileSet(source);
+    if (this.steps > this.stepsMax)
+      throw new SyntaxError(`its patterns have more than ${this.stepsMax} steps with repetitions expanded`);
+    const set = compileSet(translated, source);
     return {
       test: (text) => {
-        this.effort.spend(steps * text.length);
-        return set.match(text).length > 0;
+        this.effort.spend(MATCH_STEPS + steps * Math.max(1, text.length));
+        return set.match(lookaround === 'lookahead' ? reversed(text) : text).length > 0;
       },
-      toString: () => source,
+      toString: () => `/${source}/`,
     };
   }
 }
 
-/** A set of one pattern: a set takes a bound for what it remembers. */
-function compileSet(source: string): Re2.RE2Set {
-  const { RE2JS, RE2Set } = createRequire(import.meta.url)('re2js') as typeof Re2;
-  const set = new RE2Set(RE2Set.UNANCHORED, 0, LIMITS.patternStateBytes);
-  try {
-    set.add(RE2JS.translateRegExp(source));
-    set.compile();
-  } catch (error) {
-    throw new SyntaxError(`the pattern ${excerpt(source)} is not valid RE2 syntax: ${messageOf(error)}`);
-  }
-  return set;
+const MATCH_STEPS = 10;
+
+/** Lone surrogates are replaced, because reversing could pair them up. */
+function reversed(text: string): string {
+  return [...text.replace(/\p{Cs}/gu, '\uFFFD')].reverse().join('');
 }
 
-/** A repeat with numbers; the first group is there where it repeats a group. */
-const REPEAT = /(\)?)\{(\d+)(?:,(\d*))?\}/g;
-
-/** Such as `\p{L}`, which stands for hundreds of ranges. */
-const UNICODE_CLASS = /\\p/gi;
-
-/** RE2 writes repeats out, and a short pattern can be a million steps: this many at most. */
-function stepsOf(source: string): number {
-  let steps = source.length + 50 * (source.match(UNICODE_CLASS)?.length ?? 0);
-  let times = 1;
-  for (const [, group, min, max] of source.matchAll(REPEAT)) {
-    const repeats = Math.max(1, Number(min), Number(max ?? 0));
-    if (group === '') steps += repeats;
-    else times *= repeats;
+/** Uses a set of one pattern, because only a set takes a memory limit. */
+function compileSet({ text, lookaround }: Re2Pattern, source: string): Re2.RE2Set {
+  const { RE2JS, RE2Set } = createRequire(import.meta.url)('re2js') as typeof Re2;
+  const flags = lookaround === undefined ? 0 : RE2JS.LOOKBEHINDS;
+  const set = new RE2Set(RE2Set.UNANCHORED, flags, LIMITS.patternStateBytes);
+  try {
+    set.add(text);
+    set.compile();
+  } catch (error) {
+    const why = messageOf(error);
+    const advice = why.includes('repeat count') ? '; use maxLength for more than 1000 repetitions' : '';
+    throw new SyntaxError(`the pattern ${excerpt(source)} is not valid RE2 syntax: ${why}${advice}`);
   }
-  return steps * times;
+  return set;
 }

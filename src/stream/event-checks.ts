@@ -1,7 +1,13 @@
 import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../base/index.js';
 import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../event/index.js';
-import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../machine/stream/index.js';
-import { JsonSchema, SchemaError } from '../schema/index.js';
+import {
+  type BatchCheck,
+  checkValidationChanges,
+  type EventSchema,
+  type Validation,
+  type ValidationChanges,
+} from '../machine/stream/index.js';
+import { JsonSchema, loadingOnVersion3, SchemaError } from '../schema/index.js';
 import {
   type BodyReader,
   decodePayload,
@@ -59,6 +65,15 @@ export class EventChecks {
     await inTurns(this.turns, compilingNew(schemas, field));
   }
 
+  /** Whether one of these schemas needs cluster version 4. Throws INVALID_ARGUMENT if no version accepts it. */
+  async needVersion4(changes: ValidationChanges): Promise<boolean> {
+    checkValidationChanges(changes, 'schemas');
+    await this.checkSchemas(changes, 'schemas');
+    for (const { schema } of changes.schemas ?? [])
+      if (schema !== '' && !(await inTurns(this.turns, loadingOnVersion3(schema)))) return true;
+    return false;
+  }
+
   /** `isStored`: else none of its events is kept as a dead letter. */
   async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
     if (this.group.role !== 'leader') return { validation: ELSEWHERE, body };
@@ -77,12 +92,11 @@ export class EventChecks {
 const ELSEWHERE: Validation = { schemas: [], deadLetters: false };
 
 function* compilingNew(schemas: readonly EventSchema[], field: string): Work<void> {
-  if (schemas.length > 0) yield* JsonSchema.loading();
   for (const [position, { schema }] of schemas.entries()) {
     yield;
     if (schema === '') continue;
     try {
-      new JsonSchema(schema);
+      yield* JsonSchema.compiling(schema, 'new');
     } catch (cause) {
       if (!(cause instanceof SchemaError)) throw cause;
       throw invalidArgument(`${field}[${position}].schema: ${cause.message}`, { cause });
@@ -93,19 +107,18 @@ function* compilingNew(schemas: readonly EventSchema[], field: string): Work<voi
 /** Once for each change of the settings; what was there before is not compiled again. */
 function* compiling(schemas: readonly EventSchema[], known: readonly CompiledSchema[]): Work<CompiledSchema[]> {
   const compiled: CompiledSchema[] = [];
-  if (schemas.length > 0) yield* JsonSchema.loading();
   for (const { glob, schema: text } of schemas) {
     yield;
-    const schema = known.find((each) => each.text === text)?.schema ?? compiledStored(glob, text);
+    const schema = known.find((each) => each.text === text)?.schema ?? (yield* compilingStored(glob, text));
     compiled.push({ glob: compileGlob(glob), text, schema });
   }
   return compiled;
 }
 
 /** One that some leader has taken: where this node does not, that was a newer one. */
-function compiledStored(glob: string, text: string): JsonSchema {
+function* compilingStored(glob: string, text: string): Work<JsonSchema> {
   try {
-    return new JsonSchema(text);
+    return yield* JsonSchema.compiling(text, 'stored');
   } catch (cause) {
     const message = `the schema of ${excerpt(glob)} is not supported: ${messageOf(cause)}; upgrade this node`;
     throw new FlotillaError('UPGRADE_NEEDED', message, { cause });

@@ -61,7 +61,7 @@ export class Stream {
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
-  private readonly checks: EventChecks;
+  readonly checks: EventChecks;
   private readonly line = new BatchLine();
   /** Its consumer groups. */
   readonly consumers: Consumers;

@@ -1,4 +1,4 @@
-/** JSON Schema 2020-12 as Ajv has it; what is ours: the place, the reason, and that nothing takes long. */
+/** Error messages, unsupported schemas and the limits on effort. */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
@@ -59,20 +59,21 @@ test('what is no schema, or has no bound, is refused with the place', () => {
     [{ properties: { a: { minLength: -1 } } }, /^at "\/properties\/a\/minLength": must be >= 0/],
     [{ nullable: true }, /^at "\/nullable": not a standard keyword/],
     [{ type: 'text' }, /^at "\/type": .*must be equal to one of the allowed values/],
-    [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /^at "\/\$schema": .*unsupported dialect/],
-    [{ items: [{ type: 'string' }] }, /^at "\/items": must be object,boolean/],
+    [{ $schema: 'http://json-schema.org/draft-04/schema#' }, /^at "\/\$schema": .*unsupported dialect/],
+    [{ $schema: 'https://json-schema.org/draft/2020-12/schema', items: [true] }, /^at "\/items": .*"prefixItems"/],
     [{ $async: true }, /not a standard keyword/],
     [{ $ref: 'https://example.com/order.json' }, /^at "\/\$ref": .*copy the referenced schema into "\$defs"/],
-    [{ $ref: '#/$defs/a%2Fb', $defs: { 'a/b': true } }, /copy the referenced schema into "\$defs"/],
     [{ $ref: '#/$defs/missing' }, /cannot be resolved/],
     [{ $dynamicRef: '#a' }, /dynamic references are not supported/],
-    [{ $defs: { a: { $id: 'urn:a' } } }, /^at "\/\$defs\/a\/\$id": .* only at the schema root/],
-    [{ properties: { next: { $ref: '#' } } }, /^at "\/properties\/next\/\$ref": recursive references/],
-    [doubled(20), /^at "": it has more than 1000 values with references expanded/],
-    [{ pattern: '(?=a)b' }, /the pattern "\(\?=a\)b" is not valid RE2 syntax/],
-    [{ patternProperties: { '(a)\\1': true } }, /not valid RE2 syntax/],
+    [{ $ref: 'a', allOf: [{ $id: 'a' }, { $id: 'a', type: 'null' }] }, /several different schemas/],
+    [{ properties: { a: { not: { $ref: '#/properties/a' } } } }, /^at "\/properties\/a": it refers to itself/],
+    [doubled(20), /more than 1000 subschemas to one value/],
+    [{ prefixItems: Array.from({ length: 1000 }, () => true) }, /more than 1000 subschemas and constraints/],
+    [{ pattern: '(?=a)(?<!b)' }, /both lookahead and lookbehind; use two patterns/],
+    [{ patternProperties: { '(a)\\1': true } }, /has a backreference/],
+    [{ pattern: '(' }, /not valid RE2 syntax/],
     [{ pattern: '((a{9}){99}){9}' }, /more than 3000 steps/],
-    [{ pattern: 'a'.repeat(LIMITS.patternSteps + 1) }, /more than 3000 steps/],
+    [{ pattern: 'a'.repeat(LIMITS.patternSteps + 1) }, /longer than 3000 characters/],
   ];
   for (const [schema, message] of refusals) {
     assert.throws(
@@ -102,10 +103,12 @@ test('no value takes more steps than there are for one event', () => {
   const many = Array.from({ length: 80_000 }, (_, n) => n);
   const slow: readonly (readonly [unknown, unknown])[] = [
     [{ pattern: '(a|b)*a(a|b){50}c' }, text],
-    [{ patternProperties: { '^(a|ab|b){50}$': true } }, { [text]: 1 }],
+    [{ patternProperties: { '^(a|ab|b){50}$': false } }, { [text]: 1 }],
     [{ allOf: Array.from({ length: 200 }, () => ({ items: { minimum: 0 } })) }, many],
     [{ uniqueItems: true }, [many, many, many, many, many, many]],
     [true, nested(1000)],
+    [{ properties: { a: { allOf: [{ $ref: '#' }, { $ref: '#' }] } } }, nested(100)],
+    [{ anyOf: [{ properties: { a: { $ref: '#' } } }], unevaluatedProperties: false }, nested(100)],
   ];
   for (const [schema, value] of slow) {
     const found = violation(schema, value);

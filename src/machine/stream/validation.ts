@@ -6,7 +6,7 @@ import type { BatchBody } from './known-batches.js';
 /** What the data of events has to be whose namespace matches a glob. */
 export interface EventSchema {
   readonly glob: string;
-  /** JSON Schema 2020-12, as text; in a change of the settings: empty to remove the one of that glob. */
+  /** A JSON Schema, as text; in a change of the settings: empty to remove the one of that glob. */
   readonly schema: string;
 }
 

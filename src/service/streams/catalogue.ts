@@ -262,7 +262,7 @@ export class Catalogue {
     }
   }
 
-  private get cluster(): Cluster {
+  get cluster(): Cluster {
     return requireCluster(this.view());
   }
 

@@ -1,5 +1,6 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, narrowed } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,
@@ -90,6 +91,11 @@ export class StreamUseCases {
       action: 'manage',
       run: async (stream, { changes, validation }) => {
         checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+        if (validation?.schemas?.length) {
+          const { cluster } = catalogue;
+          if (!cluster.isActive(VERSION_4) && (await stream.checks.needVersion4(validation)))
+            await cluster.requireVersion(VERSION_4, 'this schema');
+        }
         await stream.changeSettings(changes, validation);
         return await infoOf(catalogue, stream);
       },

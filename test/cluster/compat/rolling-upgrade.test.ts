@@ -84,6 +84,11 @@ test(
       });
       assert.deepEqual(unused, []);
 
+      // An older leader could not load a recursive schema, and would refuse every append.
+      const recursive = { schemas: { '/trees': { items: { $ref: '#' } } } };
+      await cluster.client().transferLeadership(first.actor);
+      await assert.rejects(cluster.client().setStream(recursive), { code: 'UPGRADE_NEEDED' });
+
       await restart(second, ROOT);
       await restart(first, released);
       await restart(third, ROOT);
@@ -91,6 +96,7 @@ test(
       await until('the new version is active', async () =>
         (await activeVersions()).every((version) => version === SPOKEN_VERSIONS.highest),
       );
+      await cluster.client().setStream(recursive);
       await progress();
     } finally {
       await Promise.all(loads.map((load) => load.stop()));

@@ -69,7 +69,7 @@ test(
       ['/orders', 2, /--schema.*is not GLOB=FILE/],
       [`/a**=${file}`, 2, /--schema.*invalid at character/],
       ['/a=nosuch.json', 2, /--schema.*nosuch\.json/],
-      [`/a=${join(folder, 'slow.json')}`, 1, /the pattern "\(a\)\\\\1" is not valid RE2 syntax/],
+      [`/a=${join(folder, 'slow.json')}`, 1, /the pattern "\(a\)\\\\1" has a backreference/],
       [`/$parked/**=${file}`, 1, /matches system events/],
     ];
     for (const [schema, code, says] of wrong) {

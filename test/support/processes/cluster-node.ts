@@ -70,6 +70,8 @@ export class ClusterNode {
   port: number;
   peers: readonly string[];
   keys: readonly TestKey[];
+  /** The Node.js binary. */
+  runtime = process.execPath;
   /** Arguments of node before the options of the server. */
   program: readonly string[] = [QUICK_COMMAND];
   environment: Readonly<Record<string, string>> = {};
@@ -126,11 +128,12 @@ export class ClusterNode {
     assert.ok(!this.running, `node ${this.actor} runs already`);
     const log = openSync(this.logPath, 'a');
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
-    const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, process.execPath];
-    const [command = process.execPath, ...prefix] = this.openFiles === undefined ? [] : limited;
+    const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, this.runtime];
+    const [command = this.runtime, ...prefix] = this.openFiles === undefined ? [] : limited;
+    const v8Flags = this.runtime === process.execPath ? OPTIMISE_LATE : [];
     const child = spawn(
       command,
-      [...prefix, ...OPTIMISE_LATE, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
+      [...prefix, ...v8Flags, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],
       {
         env: plainEnvironment({ ...NO_EXTRA_CERTIFICATES, ...environment, ...this.environment }),
         stdio: ['ignore', log, log, 'ipc'],
