@@ -162,7 +162,7 @@ const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes 
 replicas. Disk space is freed once a whole segment has expired.
 
 With --schema GLOB=FILE, new events that match GLOB must contain JSON that satisfies
-the JSON Schema (2020-12) in FILE. Existing events are not checked.
+the JSON Schema in FILE. Existing events are not checked.
 
 Examples:
   $ flotilla stream set --max-age 7d

@@ -25,7 +25,7 @@ export interface StreamSettings {
   readonly writer: string | null;
 }
 
-/** A JSON Schema, 2020-12. */
+/** A JSON Schema: draft-07, 2019-09 or 2020-12. */
 export type EventSchema = boolean | Readonly<Record<string, unknown>>;
 
 /** Omitted settings are unchanged. */

@@ -31,13 +31,15 @@ const BRANCH = /^(?:anyOf|oneOf|if)$/;
 const LISTS_KEYS = /^(?:(?:additional|pattern|min|max)Properties|propertyNames)$/;
 
 const CALL_STEPS = 8;
+/** Levels of subschemas in one function. The size of Ajv's code grows with the square of this. */
+const FUNCTION_DEPTH = 12;
 
 /** Compiles subschemas with Ajv, and counts the effort of running them. */
 export class Validator implements Evaluator {
   readonly effort = new Effort();
   readonly patterns: Patterns;
   /** Subschemas that are compiled as separate functions. Every other one is part of its parent's function. */
-  private readonly separate: ReadonlySet<Subschema>;
+  private readonly separate: Set<Subschema>;
   private readonly functions = new Map<Subschema, Compiled>();
   private readonly ajv: Ajv;
 
@@ -91,7 +93,7 @@ export class Validator implements Evaluator {
     return (value) => this.evaluate(schema, value);
   }
 
-  private translate(subschema: Subschema): Translated {
+  private translate(subschema: Subschema, depth = 1): Translated {
     const { verdict, assertions, applied } = subschema;
     if (verdict !== undefined) return { schema: verdict, steps: 1 };
     const schema = Object.fromEntries(Object.entries(assertions).filter(([keyword]) => !OWN_ASSERTION.test(keyword)));
@@ -104,8 +106,11 @@ export class Validator implements Evaluator {
     };
     for (const { keyword, name, schema: child } of applied) {
       if (OWN_APPLICATOR.test(keyword)) continue;
+      if (depth === FUNCTION_DEPTH) this.separate.add(child);
       const isCalled = this.separate.has(child) && child.verdict === undefined;
-      const translated = isCalled ? { schema: { before: this.callTo(child) }, steps: 1 } : this.translate(child);
+      const translated = isCalled
+        ? { schema: { before: this.callTo(child) }, steps: 1 }
+        : this.translate(child, depth + 1);
       cost[COST_KINDS[keyword] ?? 'fixed'] += translated.steps;
       const isAfterTuple = keyword === 'items' && keywords.includes('prefixItems');
       insert(schema, isAfterTuple ? 'additionalItems' : keyword, name, translated.schema);

@@ -115,3 +115,11 @@ test('no value takes more steps than there are for one event', () => {
     assert.match(String(found?.reason), /more than \d+ (steps|levels)/, JSON.stringify(schema).slice(0, 80));
   }
 });
+
+test('deep schemas and recursive ones report the full path', () => {
+  const levels = Array.from({ length: LIMITS.schemaDepth });
+  const value = levels.reduce((inner) => [inner], 1);
+  const written = levels.reduce((items) => ({ items }), { type: 'array' });
+  for (const schema of [written, { type: 'array', items: { $ref: '#' } }])
+    assert.deepEqual(violation(schema, value), { pointer: '/0'.repeat(levels.length), reason: 'must be array' });
+});
