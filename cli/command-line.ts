@@ -28,6 +28,7 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   channel: async () => (await import('./streams/channel.js')).channelCommand(),
   group: async () => (await import('./consumers/group.js')).groupCommand(),
   webhook: async () => (await import('./consumers/webhook.js')).webhookCommand(),
+  scheduled: async () => (await import('./consumers/scheduled.js')).scheduledCommand(),
   stream: async () => (await import('./streams/stream.js')).streamCommand(),
   keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),
   key: async () => (await import('./auth/key.js')).keyCommand(),

@@ -18,6 +18,8 @@ export function groupCommand(): Command {
     .addCommand(showCommand())
     .addCommand(setCommand())
     .addCommand(resetCommand())
+    .addCommand(pauseCommand('pause', 'stop deliveries; consumers finish the events that they hold'))
+    .addCommand(pauseCommand('resume', 'resume a paused consumer group'))
     .addCommand(deleteCommand())
     .addCommand(parkedCommand());
 }
@@ -92,8 +94,13 @@ function listCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const groups = settings.limited(await withReader(settings, (client) => client.groups()));
-    const rows = groups.map((group) => [group.name, ...Object.values(figuresOf(group))]);
+    const rows = groups.map((group) => [
+      group.name,
+      ...Object.values(figuresOf(group)),
+      ...(group.paused ? ['paused'] : []),
+    ]);
     const titles = ['group', ...FIGURES].map((title) => title.toUpperCase());
+    if (groups.some(({ paused }) => paused)) titles.push('STATE');
     await printResult(settings.flag('json') ? groups : tableOf([titles, ...rows]));
   });
 }
@@ -172,6 +179,15 @@ export function resetCommand(family: Family = 'group'): Command {
   });
 }
 
+function pauseCommand(word: 'pause' | 'resume', description: string): Command {
+  const command = clientCommand(word, description, `Example:\n  $ flotilla group ${word} billing`)
+    .argument('<name>', 'consumer group name')
+    .option('--json', 'print the consumer group as JSON');
+  return command.action(async (name: string) => {
+    await change(new Settings(command), name, (client) => client.group(name)[word]());
+  });
+}
+
 function deleteCommand(): Command {
   const command = clientCommand(
     'delete',
@@ -204,6 +220,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['backlog', backlogText(group)],
     ['backlog age', backlogAgeText(group)],
     ...Object.entries(figuresOf(group)),
+    ['state', group.paused ? 'paused' : 'running'],
     ['ack timeout', `${group.ackTimeoutMs} ms`],
     ['max deliveries', String(group.maxDeliveries)],
     ['back-off', `${group.backoffMs} ms, up to ${group.backoffMaxMs} ms`],

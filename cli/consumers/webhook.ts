@@ -17,6 +17,7 @@ import { backlogAgeText, backlogText } from './backlog-text.js';
 import { ORDERS, resetCommand } from './group.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
+import { addHeaderOptions, headersOf } from './webhook-headers.js';
 
 /** `flotilla webhook …`: sends the events of a stream to a URL. */
 export function webhookCommand(): Command {
@@ -38,7 +39,9 @@ export function webhookCommand(): Command {
 
 /** What `create` and `set` take. */
 function addSettings(command: Command): Command {
-  return addFilterOptions(command)
+  return addHeaderOptions(addFilterOptions(command))
+    .option('--unique-ids', 'make webhook-id unique across streams (recommended)')
+    .option('--no-unique-ids', 'send the event id as webhook-id (default)')
     .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none')
     .option('--format <format>', 'body format: json (default) or cloudevents')
     .option('--timeout <duration>', 'timeout for each attempt (default: 10s)')
@@ -63,6 +66,10 @@ const SETTINGS = [
   'on-undeliverable',
   'max-redirects',
   'max-per-minute',
+  'header',
+  'header-file',
+  'clear-headers',
+  'unique-ids',
 ] as const;
 
 async function settingsOf(settings: Settings): Promise<WebhookChanges> {
@@ -77,6 +84,8 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
     onUndeliverable: settings.word('on-undeliverable', ['park', 'pause']),
     maxRedirects: settings.integer('max-redirects', 0, LIMITS.webhookRedirects),
     maxPerMinute: settings.integer('max-per-minute', 0, LIMITS.webhookPerMinuteMax),
+    headers: headersOf(settings),
+    uniqueIds: settings.isGiven('unique-ids') ? settings.flag('unique-ids') : undefined,
   };
 }
 
@@ -85,7 +94,7 @@ secret is printed only once. Nodes send only to public addresses unless they wer
 started with --webhook-allow. For --start, see "flotilla group create --help".
 
 Example:
-  $ flotilla webhook create shop https://shop.example/hook -n '/orders/**' --start end`;
+  $ flotilla webhook create shop https://shop.example/hook -n '/orders/**' --start end --unique-ids`;
 
 function createCommand(): Command {
   const command = addSettings(clientCommand('create', 'create a webhook', CREATE_HELP))
@@ -134,12 +143,14 @@ Examples:
 function setCommand(): Command {
   const command = addSettings(clientCommand('set', 'change the settings of a webhook', SET_HELP))
     .argument('<name>', 'webhook name')
-    .option('--url <url>', 'target URL');
+    .option('--url <url>', 'target URL')
+    .option('--clear-headers', 'remove all custom request headers');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
       settings.fail(`specify a setting to change: --${SETTINGS.join(', --')}`);
     const changes = { ...(await settingsOf(settings)), url: settings.text('url') };
+    if (settings.flag('clear-headers')) changes.headers ??= {};
     await change(settings, name, (client) => client.webhook(name).set(changes));
   });
 }
@@ -269,6 +280,8 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['filter', termsOf(webhook).join(' ')],
     ['order', webhook.order],
     ['format', webhook.format],
+    ['headers', webhook.headerNames.join(', ') || 'none'],
+    ['unique ids', webhook.uniqueIds ? 'yes' : 'no'],
     ['lag', String(webhook.lag)],
     ['backlog', backlogText(webhook)],
     ['backlog age', backlogAgeText(webhook)],

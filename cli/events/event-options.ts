@@ -9,9 +9,10 @@ import type { Settings } from '../io/options.js';
 import { warn } from '../io/output.js';
 import { pipedInput } from '../io/piped-input.js';
 import { openInput } from './lines.js';
+import { scheduleOf } from './schedule-options.js';
 
 /** The fields that flags set on every event. */
-export interface EventFields extends Pick<EventInput, 'type' | 'contentType'> {
+export interface EventFields extends Pick<EventInput, 'type' | 'contentType' | 'deliverAt' | 'delayMs'> {
   readonly metadata: ReadonlyMap<string, string> | undefined;
 }
 
@@ -22,7 +23,9 @@ export function addEventOptions(command: Command): Command {
     .option('-f, --file <file>', 'append a whole file as one event, or - for stdin; repeatable', collect)
     .option('--type <type>', 'event type')
     .option('--content-type <type>', 'MIME type of the data')
-    .option('--metadata <key=value>', 'metadata entry; repeatable', collect);
+    .option('--metadata <key=value>', 'metadata entry; repeatable', collect)
+    .option('--deliver-at <time>', 'deliver to consumer groups and webhooks at this time (UTC unless it has a zone)')
+    .option('--delay <duration>', 'deliver to consumer groups and webhooks after this delay');
 }
 
 export function fieldsOf(settings: Settings): EventFields {
@@ -37,7 +40,12 @@ export function fieldsOf(settings: Settings): EventFields {
   const contentType = settings.text('content-type');
   if (contentType?.includes('/') === false)
     settings.refuse('content-type', `${JSON.stringify(contentType)} is not a MIME type, such as application/json`);
-  return { type: settings.text('type'), contentType, metadata: metadata.size === 0 ? undefined : metadata };
+  return {
+    type: settings.text('type'),
+    contentType,
+    metadata: metadata.size === 0 ? undefined : metadata,
+    ...scheduleOf(settings),
+  };
 }
 
 /** The data of the events given with -d or --file. */

@@ -17,8 +17,9 @@ export function printerFor({ json, verbose }: EventStyle, output: Output): Print
     const { parentId, data } = event;
     const parent = parentId === undefined ? '' : `, Parent: ${parentId}`;
     const time = verbose ? `Timestamp: ${event.timestamp.toISOString()}\n` : '';
+    const due = verbose && event.deliverAt ? `DeliverAt: ${event.deliverAt.toISOString()}\n` : '';
     const namespace = forTerminal(event.namespace, output, escapeControls);
-    const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}`;
+    const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}${due}`;
     if (data.byteLength === 0) return output.write(head);
     if (output.isTerminal) return output.write(`${head}${escapeControls(event.text())}\n`);
     // The bytes themselves: what is no UTF-8 arrives unharmed too.

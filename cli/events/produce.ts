@@ -16,8 +16,10 @@ const HELP = `Prints each event's id once a majority has it on disk. Events give
 atomic batch. --stdin and --ndjson stop at the first rejected line and report it on
 stderr. Earlier lines are appended, and later ones are not.
 
-With --ndjson, -n, --type, --content-type and --metadata are defaults that a line can
-override. Text with a byte order mark is converted to UTF-8. To store the exact bytes
+With --ndjson, -n, --type, --content-type, --metadata, --deliver-at and --delay are
+defaults that a line can override.
+
+Text with a byte order mark is converted to UTF-8. To store the exact bytes
 of any file, use --file with --content-type application/octet-stream.
 
 Examples:
@@ -25,6 +27,7 @@ Examples:
   $ flotilla -H node1,node2 -p 3000 produce -n /orders -d first -d second
   $ flotilla produce -n /users/ann -d "Ann signed up" --if-none /users/ann
   $ flotilla produce -n /orders/7 --type paid --metadata source=web --file order.json
+  $ flotilla produce -n /reminders/ann -d "Your trial ends" --delay 13d
   $ git log --format=%s | flotilla produce -n /git/commits --stdin`;
 
 /** `flotilla produce`: events from the command line, or from stdin. */
@@ -37,8 +40,8 @@ export function produceCommand(): Command {
     .option('--stdin', 'append one event per line of stdin')
     .option(
       '--ndjson',
-      'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, contentType ' +
-        'and metadata',
+      'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, contentType, ' +
+        'metadata, and deliverAt or delayMs',
     )
     .option('--json', 'print one JSON object per event instead of the ids and the summary');
   return command.action(async () => {
@@ -223,8 +226,11 @@ function eventOf(line: Uint8Array, field: string, { namespace, fields }: Produce
   if (text === undefined) return undefined;
   const { parentId, ...event } = newEventFromJson(text, field, namespace, fields.contentType);
   const metadata = fields.metadata ? new Map([...fields.metadata, ...(event.metadata ?? [])]) : event.metadata;
+  const { deliverAt, delayMs } = (event.deliverAt ?? event.delayMs) === undefined ? fields : event;
   return {
     ...event,
+    deliverAt,
+    delayMs,
     type: event.type ?? fields.type,
     metadata,
     parentId: parentId === undefined ? undefined : formatEventId(parentId),

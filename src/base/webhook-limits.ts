@@ -8,6 +8,9 @@ export const WEBHOOK_LIMITS = {
   /** Secrets that a webhook signs with at the same time. */
   webhookSecrets: 5,
   webhookUrlLength: 2048,
+  /** The custom headers of a webhook, and the total length of their names and values. */
+  webhookHeaders: 32,
+  webhookHeaderBytes: 8192,
   /** Events that a webhook sends at the same time, where its order allows that. */
   webhookEvents: 16,
   /** Requests of all webhooks of a node that are under way at the same time. */

@@ -75,8 +75,12 @@ export interface AccessOptions {
   readonly ca?: string | undefined;
   /** Authenticates the client. It is sent only over TLS. */
   readonly apiKey?: string | undefined;
-  /** A token from {@link Access.createToken}, used instead of an API key. */
-  readonly token?: string | undefined;
+  /**
+   * A token from {@link Access.createToken}, used instead of an API key, or a function that returns one. The client
+   * calls the function on first use, shortly before the token expires, and if a node rejects the token. The function
+   * must not use this client.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** A client certificate signed by the cluster's CA, used instead of an API key. It grants full access. */
   readonly identity?: Identity | undefined;
 }
@@ -99,10 +103,13 @@ const checkToken = optionsCheck<TokenOptions>({
 
 /** Throws INVALID_ARGUMENT, which names the option. */
 export function securityOf(options: AccessOptions): ChannelSecurity {
-  checkOptions(options, { ca: 'string', apiKey: 'string', token: 'string' });
+  checkOptions(options, { ca: 'string', apiKey: 'string' });
   const { ca, apiKey, token = apiKey, identity } = options;
+  if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
+    throw invalidArgument('token: must be a string or a function that returns one');
   if (ca === undefined && token === undefined && identity === undefined) return NO_SECURITY;
-  return channelSecurity({ authorities: ca === undefined ? [] : [ca], apiKey: token, identity });
+  const fixed = typeof token === 'string' ? token : undefined;
+  return channelSecurity({ authorities: ca === undefined ? [] : [ca], apiKey: fixed, identity });
 }
 
 /** Manages the API keys, users and tokens of a secured cluster. */

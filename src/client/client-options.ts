@@ -1,6 +1,6 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
-import { ClusterPin } from '../rpc/index.js';
+import { ClusterPin, TokenSource } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './access.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
 import type { ClientContext } from './connection/attempts.js';
@@ -54,9 +54,10 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
   checkStreamName(stream, 'stream');
   const timeoutMs = positive(options.timeoutMs ?? LIMITS.clientTimeoutMs, 'timeoutMs');
   const connectTimeoutMs = positive(options.connectTimeoutMs ?? LIMITS.clientConnectTimeoutMs, 'connectTimeoutMs');
+  const tokens = typeof options.token === 'function' ? new TokenSource(options.token, timeoutMs) : undefined;
   return {
     hosts: new Hosts(hosts),
-    cluster: new ClusterPin(securityOf(options)),
+    cluster: new ClusterPin(securityOf(options), tokens),
     stream,
     incarnation: new IncarnationPin(),
     followLeader,

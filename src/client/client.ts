@@ -52,6 +52,7 @@ import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './
 import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
 import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
+import { cancelScheduled, type ScheduledOptions, scheduledEvents } from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import { AS_IT_IS } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';
@@ -194,6 +195,16 @@ export class FlotillaClient implements AsyncDisposable {
   /** Lists the stream's webhooks by name. */
   webhooks(options: CallOptions = {}): Promise<WebhookInfo[]> {
     return webhooksOf(this.context, options);
+  }
+
+  /** Lists the events whose `deliverAt` or `delayMs` is not yet due, earliest first. */
+  scheduled(options: ScheduledOptions = {}): AsyncGenerator<Event, void, undefined> {
+    return scheduledEvents(this.context, options);
+  }
+
+  /** Cancels the delivery of a scheduled event. Rejects with NOT_FOUND if it is already due or was cancelled. */
+  cancelScheduled(id: string, options: CallOptions = {}): Promise<void> {
+    return cancelScheduled(this.context, id, options);
   }
 
   /** False when too many appends are pending. Await {@link drained} before producing more. */

@@ -45,6 +45,7 @@ export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { ReadOptions, ReadStarted } from './read/read-options.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
 export type { LogCopy, RestoreLogOptions } from './restore-log.js';
+export type { ScheduledOptions } from './schedule.js';
 export { defineEvents, EventDefinitions, type EventOf, type InputOf } from './typed/event-definitions.js';
 export type { EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
 export type { StandardSchema } from './typed/standard-schema.js';

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
@@ -18,6 +18,7 @@ import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
 
 const WEBHOOK = proto.WebhookServiceDefinition;
+const IDS = proto.WebhookIds;
 
 /** Their positions, less one, are the protocol's numbers. */
 const FORMATS = ['json', 'cloudevents'] as const;
@@ -37,6 +38,10 @@ export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeout
   readonly maxRedirects?: number | undefined;
   /** The maximum number of requests per minute, evenly spaced. Default: 0 (no limit). */
   readonly maxPerMinute?: number | undefined;
+  /** Replaces all custom request headers, such as `Authorization`. The values cannot be retrieved later. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** Makes `webhook-id` unique across streams and restores. Recommended. Default: false (the event id). */
+  readonly uniqueIds?: boolean | undefined;
 }
 
 type Members = Pick<GroupOptions, 'maxInFlight' | 'maxInFlightPerMember'>;
@@ -56,6 +61,9 @@ export interface WebhookInfo extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' 
   readonly onUndeliverable: (typeof UNDELIVERABLE)[number];
   readonly maxRedirects: number;
   readonly maxPerMinute: number;
+  /** The names of the custom request headers. */
+  readonly headerNames: readonly string[];
+  readonly uniqueIds: boolean;
   /** The reason for the pause, or empty if the webhook is running. */
   readonly pausedFor: string;
 }
@@ -89,9 +97,11 @@ const SETTINGS = {
   timeoutMs: 'any',
   onUndeliverable: 'any',
   maxRedirects: 'any',
+  headers: 'any',
+  uniqueIds: 'boolean',
   maxPerMinute: 'any',
 } as const;
-const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor'] };
+const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor', 'headerNames'] };
 
 const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, OF_INFO);
 
@@ -126,7 +136,8 @@ export class Webhook {
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
-    const answer = await askInTurn(this.context, WEBHOOK, 'createWebhook', request, { signal: signalOf(call) });
+    const asking = { signal: signalOf(call), feature: newFeatureOf(settings) };
+    const answer = await askInTurn(this.context, WEBHOOK, 'createWebhook', request, asking);
     return { ...infoOf(answer), secret: answer.secret };
   }
 
@@ -140,7 +151,8 @@ export class Webhook {
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(changes) };
-    return infoOf(await askInTurn(this.context, WEBHOOK, 'setWebhook', request, repeatable(options)));
+    const asking = { ...repeatable(options), feature: newFeatureOf(request.settings) };
+    return infoOf(await askInTurn(this.context, WEBHOOK, 'setWebhook', request, asking));
   }
 
   /** Pauses delivery. Requests in flight are completed. */
@@ -204,7 +216,23 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
     ...{ url, filter, order, maxDeliveries, backoffMs, backoffMaxMs },
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
+    headers: options.headers === undefined ? undefined : headersOf(options.headers),
+    ids: options.uniqueIds === undefined ? IDS.UNSPECIFIED : options.uniqueIds ? IDS.UNIQUE : IDS.EVENT,
   };
+}
+
+function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHeaders {
+  // A Map or a Headers object has no own entries, and would silently remove all headers.
+  if (typeof headers !== 'object' || headers === null || Symbol.iterator in headers)
+    throw invalidArgument('headers: must be a plain object of strings');
+  const values = new Map(Object.entries(headers));
+  if ([...values.values()].every((value) => typeof value === 'string')) return { values };
+  throw invalidArgument('headers: every value must be a string');
+}
+
+function newFeatureOf({ headers, ids }: proto.WebhookSettings): string | undefined {
+  if (headers !== undefined && headers.values.size > 0) return 'custom webhook headers';
+  return ids === IDS.UNIQUE ? 'unique webhook ids' : undefined;
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {
@@ -224,6 +252,9 @@ function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {
     onUndeliverable: UNDELIVERABLE[settings.onUndeliverable - 1] ?? 'park',
     maxRedirects: Math.max(0, settings.maxRedirects),
     maxPerMinute: Math.max(0, settings.maxPerMinute),
+    headerNames: webhook.headerNames,
+    uniqueIds: settings.ids === IDS.UNIQUE,
+    paused: pausedFor !== '',
     pausedFor,
   };
 }

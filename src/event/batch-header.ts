@@ -18,7 +18,7 @@ import {
  *     offset  size
  *          0     1  format, 1
  *          1     1  flags: 1 where the body is no events but the progress of a consumer group, 2 where it is not what
- *                   its producer has sent: some of the events are dead letters
+ *                   its producer has sent: some of the events are dead letters, 4 for a schedule update
  *          2     2  actor id of the node that took the events in
  *          4     4  number of events
  *          8     8  counter of the first event; the others follow without gaps
@@ -37,6 +37,9 @@ export const PROGRESS_FLAG = 1;
 
 /** The flag of a batch of which some events stand as dead letters, because they broke a schema. */
 export const DEAD_LETTERS_FLAG = 2;
+
+/** The flag of a batch without events that releases or cancels scheduled events. */
+export const SCHEDULE_FLAG = 4;
 
 /** Identifies a batch so that the stream can deduplicate retries. */
 export interface ProducerStamp {

@@ -1,5 +1,6 @@
 import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { checkNamespace } from './names.js';
+import { checkSchedule, type Schedule } from './schedule.js';
 import { excerpt, utf8Length } from './text.js';
 
 /** An event's position in its stream and the node that accepted it. */
@@ -49,7 +50,7 @@ export interface EventAttributes {
 }
 
 /** An event to append. */
-export interface NewEvent extends EventAttributes {
+export interface NewEvent extends EventAttributes, Schedule {
   readonly namespace: string;
   /** May be empty. */
   readonly data: Uint8Array;
@@ -58,10 +59,12 @@ export interface NewEvent extends EventAttributes {
 }
 
 /** An event as consumers see it. */
-export interface Event extends Required<NewEvent> {
+export interface Event extends Required<Omit<NewEvent, keyof Schedule>> {
   readonly id: EventId;
   /** UTC milliseconds, set by the stream's leader; not monotonic. */
   readonly timestampMs: number;
+  /** The delivery time of a scheduled event, in Unix milliseconds. */
+  readonly deliverAt?: number | undefined;
 }
 
 /** An event that is not stored: it has no place in its stream. */
@@ -82,6 +85,7 @@ export function checkNewEvent(event: NewEvent, limits: EventLimits, field: strin
   if (event.namespace !== '') checkNamespace(event.namespace, `${field}.namespace`);
   checkDataSize(event.data.byteLength, limits, field);
   checkAttributes(event, field);
+  checkSchedule(event, field);
 }
 
 /** Throws MESSAGE_TOO_LARGE where an event's data is larger than the limit. */

@@ -4,4 +4,5 @@ export * from './event.js';
 export * from './glob.js';
 export * from './names.js';
 export * from './namespace-filter.js';
+export * from './schedule.js';
 export { excerpt, shorten } from './text.js';

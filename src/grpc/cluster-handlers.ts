@@ -1,6 +1,6 @@
 import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
 import type { AskNode, ClusterUseCases, NodeRole } from '../service/index.js';
-import { proto } from '../wire/index.js';
+import { proto, SPOKEN_VERSIONS } from '../wire/index.js';
 
 /** How long a node that does not answer may hold up the picture of the cluster. */
 const ASK_TIMEOUT_MS = 500;
@@ -18,7 +18,10 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
   return {
     listMembers: async (_, { caller }) => {
       const members = await cluster.members(caller);
-      return { members: members.map(({ actor: actorId, address }) => ({ actorId, address })) };
+      return {
+        members: members.map(({ actor: actorId, address }) => ({ actorId, address })),
+        highestVersion: SPOKEN_VERSIONS.highest,
+      };
     },
     getStatus: async (request, { caller }) => {
       const { clusterId, actor: actorId, nodes, activeVersion } = await cluster.status(caller, request);

@@ -38,6 +38,8 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     resetGroup: async ({ start, ...request }, { caller }) => ({
       group: groupToProto(await groups.reset(caller, { ...request, start: startFromProto(start) })),
     }),
+    pauseGroup: async (request, { caller }) => ({ group: groupToProto(await groups.pause(caller, request)) }),
+    resumeGroup: async (request, { caller }) => ({ group: groupToProto(await groups.resume(caller, request)) }),
     deleteGroup: async (request, { caller }) => {
       await groups.delete(caller, request);
       return {};
@@ -117,6 +119,7 @@ export function groupToProto(group: GroupInfo): proto.Group {
     generation,
     lag,
     ...backlogOf(group),
+    paused: group.paused ?? false,
     inFlight,
     members: [...members],
     acknowledged,

@@ -8,6 +8,7 @@ import { LegacyClients } from './compat/legacy-clients.js';
 import { eventHandlers, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { multiplexHandlers } from './multiplex/multiplex-session.js';
+import { scheduleHandlers } from './schedule-handlers.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
 import { webhookHandlers } from './webhook-handlers.js';
 
@@ -23,6 +24,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
+  server.add(proto.ScheduleServiceDefinition, scheduleHandlers(service.schedule));
   server.add(...legacy.streams(streamHandlers(streams)));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));

@@ -45,12 +45,17 @@ function refusalOf(
 /** `isPacked`: the member takes events that were not delivered before packed together. */
 export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boolean): proto.ConsumeResponse {
   const [first] = deliveries;
-  if (isPacked && first !== undefined && deliveries.every(({ attempt }) => attempt === 1)) {
+  if (isPacked && first !== undefined && deliveries.every(isPackable)) {
     const gathered = packGathered(deliveries.map(({ event }) => event));
     return responseOf({ $case: 'packed', value: { firstDeliveryId: first.id, gathered } });
   }
   const value = deliveries.map(({ id, attempt, event }) => ({ deliveryId: id, attempt, event: eventToProto(event) }));
   return responseOf({ $case: 'deliveries', value: { deliveries: value } });
+}
+
+/** Packed events need ascending ids, which scheduled events do not have. */
+function isPackable({ attempt, event }: Delivery): boolean {
+  return attempt === 1 && event.deliverAt === undefined;
 }
 
 export function settledToProto({

@@ -2,7 +2,7 @@ import { invalidArgument } from '../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import type { proto } from '../wire/index.js';
+import { proto } from '../wire/index.js';
 import { filterToProto } from './channel-handlers.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
@@ -41,6 +41,7 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
 function settingsFromProto(settings: proto.WebhookSettings | undefined): WebhookSettings {
   if (settings === undefined) return {};
   const { url, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  const ids = wordOf('ids', settings.ids, ['event', 'unique']);
   return {
     url: url || undefined,
     filter,
@@ -53,6 +54,8 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
     onUndeliverable: wordOf('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
     maxRedirects: settings.maxRedirects === 0 ? undefined : Math.max(0, settings.maxRedirects),
     maxPerMinute: settings.maxPerMinute === 0 ? undefined : Math.max(0, settings.maxPerMinute),
+    headers: settings.headers && Object.fromEntries(settings.headers.values),
+    uniqueIds: ids && ids === 'unique',
   };
 }
 
@@ -80,7 +83,10 @@ function webhookToProto(info: WebhookInfo): proto.Webhook {
       order: GROUP_ORDERS.indexOf(order) + 1,
       format: WEBHOOK_FORMATS.indexOf(format) + 1,
       onUndeliverable: UNDELIVERABLE.indexOf(onUndeliverable) + 1,
+      headers: undefined,
+      ids: info.uniqueIds === true ? proto.WebhookIds.UNIQUE : proto.WebhookIds.EVENT,
     },
+    headerNames: [...(info.headerNames ?? [])],
     pausedFor,
     group: groupToProto(info),
   };

@@ -6,10 +6,10 @@ import type { StatusLog } from './status-log.js';
 
 /** Calls that change what there is beside events, copy all of it, or are about who may call. */
 const ADMINISTRATIVE =
-  /\.((Access|Backup)Service\/|(Channel|Cluster|Group|Stream|Webhook)Service\/(?!Get|List|Consume))/;
+  /\.((Access|Backup)Service\/|(Channel|Cluster|Group|Schedule|Stream|Webhook)Service\/(?!Get|List|Consume))/;
 
 /** What a request names, by these fields: the rest of it may be large, or secret. */
-const SUBJECTS = ['stream', 'name', 'user', 'actorId'];
+const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
 const SUBJECT_LENGTH = 100;
 
 /** Failures that are alike are told again after this time. */

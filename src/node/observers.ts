@@ -68,6 +68,17 @@ export function observeStream(metrics: Metrics, logger: Logger, group: GroupId):
       },
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
     },
+    schedule: {
+      removed: (events, firstCounter) => {
+        metrics.scheduledRemoved.inc(events);
+        logger.warn(
+          { group, events, firstCounter },
+          'retention removed scheduled events before their delivery; raise the retention limits of the stream',
+        );
+      },
+      releaseFailed: ({ code, message }) =>
+        logger.warn({ group, code, reason: message }, 'failed to release scheduled events; will retry'),
+    },
     retentionFailed: ({ code, message }) =>
       logger.warn({ group, code, reason: message }, 'failed to apply retention limits; will retry'),
   };
@@ -177,7 +188,7 @@ function byStream(metrics: Metrics): readonly { reset(): void }[] {
   const { streamBytes, logBeginIndex, firstCounter } = metrics;
   return [
     ...[raftTerm, leaderKnown, isLeader, commitIndex, appliedIndex, lastIndex, matchIndex, replicationLag],
-    ...[streamBytes, logBeginIndex, firstCounter],
+    ...[streamBytes, logBeginIndex, firstCounter, metrics.scheduledEvents],
   ];
 }
 
@@ -193,6 +204,7 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
   metrics.streamBytes.set(labels, group.storedBytes);
   metrics.logBeginIndex.set(labels, group.begin.index);
   metrics.firstCounter.set(labels, stream.first.firstCounter);
+  metrics.scheduledEvents.set(labels, stream.state.schedule?.pending ?? 0);
   for (const [peer, index] of group.matchIndexes() ?? []) {
     metrics.matchIndex.set({ ...labels, peer }, index);
     metrics.replicationLag.set({ ...labels, peer }, Math.max(0, group.tail.index - index));

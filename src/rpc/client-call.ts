@@ -1,5 +1,6 @@
 import type { ClientDuplexStream, ClientReadableStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { FlotillaError, LIMITS } from '../base/index.js';
+import type { CallToken } from './call-token.js';
 import { CLUSTER_HEADER, type ClusterPin } from './cluster-pin.js';
 import { type OnMessage, Outgoing, receiveAll } from './flow-control.js';
 import { gateReads } from './grpc-internals/index.js';
@@ -76,6 +77,12 @@ export interface CallParts {
   readonly cluster: ClusterPin;
   readonly readAhead: ReadAhead;
   readonly signal: AbortSignal | undefined;
+  readonly token?: CallToken | undefined;
+}
+
+export function callError(failed: ServiceError, parts: Pick<CallParts, 'address' | 'token'>): FlotillaError {
+  const error = errorFromStatus(failed, parts);
+  return parts.token?.explain(error) ?? error;
 }
 
 /** A stream of responses, as the caller sees it. */
@@ -90,22 +97,24 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   private failed: FlotillaError | undefined;
   private stopReceiving: ((error: Error) => void) | undefined;
 
-  constructor(surface: ClientReadableStream<Response>, { address, cluster, readAhead, signal }: CallParts) {
+  constructor(surface: ClientReadableStream<Response>, { address, cluster, readAhead, signal, token }: CallParts) {
     this.surface = surface;
     this.readAhead = readAhead;
     readAhead.hold(surface);
     const ignoreSignal = cancelWith(signal, () => this.cancel());
     surface.once('metadata', (headers: Metadata) => {
+      token?.accepted();
       const foreign = cluster.refusal(address, textOf(headers, CLUSTER_HEADER));
       if (foreign !== undefined) this.cancel(foreign);
     });
     this.ended = new Promise((resolve) => {
       surface.on('error', (error: ServiceError) => {
-        this.failed ??= errorFromStatus(error, { address });
+        this.failed ??= callError(error, { address, token });
       });
       // grpc-js tells the error first, then the status, and both only once.
       surface.on('status', () => {
         ignoreSignal();
+        token?.close();
         resolve(this.failed);
       });
     });
@@ -190,7 +199,7 @@ export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
     super(surface, parts);
     this.duplex = surface;
     this.outgoing = new Outgoing<Request>(surface);
-    surface.on('error', (error: ServiceError) => this.outgoing.break(errorFromStatus(error, parts)));
+    surface.on('error', (error: ServiceError) => this.outgoing.break(callError(error, parts)));
   }
 
   /**

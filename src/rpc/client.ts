@@ -6,14 +6,17 @@ import {
   type ServiceDefinition,
 } from '@grpc/grpc-js';
 import { FlotillaError, LIMITS, present } from '../base/index.js';
+import { proto } from '../wire/index.js';
+import { CallToken } from './call-token.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
-import { ClientDuplex, ClientReadable, cancelWith, offTheStack, ReadAhead } from './client-call.js';
+import { ClientDuplex, ClientReadable, callError, cancelWith, offTheStack, ReadAhead } from './client-call.js';
 import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelBounds, clientOptions } from './connections.js';
 import { Dialling } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
-import { errorFromStatus, metadataOf, textOf } from './status.js';
+import { metadataOf, textOf } from './status.js';
+import { RENEWS_HEADER } from './token-source.js';
 
 const DEFINITIONS = new WeakMap<RpcService, ServiceDefinition>();
 
@@ -92,6 +95,7 @@ export class RpcClient<Service extends RpcService> {
   ): Promise<Response> {
     const { address, client } = this;
     this.calls++;
+    const token = this.newToken();
     let foreign: FlotillaError | undefined;
     return await new Promise((resolve, reject) => {
       const surface = client.makeUnaryRequest<Request, Response>(
@@ -100,16 +104,17 @@ export class RpcClient<Service extends RpcService> {
         responseDeserialize,
         request,
         this.metadata(options),
-        toGrpc(options),
+        toGrpc(options, token),
         (error, response) => {
           ignoreSignal();
           this.callEnded();
           if (foreign !== undefined) reject(foreign);
-          else if (error !== null) reject(errorFromStatus(error, { address }));
+          else if (error !== null) reject(callError(error, { address, token }));
           else resolve(present(response, 'a call without an error has a response'));
         },
       );
       surface.on('metadata', (headers) => {
+        token?.accepted();
         foreign = this.cluster.refusal(address, textOf(headers, CLUSTER_HEADER));
       });
       const ignoreSignal = cancelWith(options.signal, () => offTheStack(() => surface.cancel()));
@@ -215,9 +220,21 @@ export class RpcClient<Service extends RpcService> {
   private stream<Response>(service: RpcService, name: string, options: CallOptions) {
     const { path, requestSerialize: encode, responseDeserialize } = this.method(service, name);
     const { address, cluster } = this;
-    const parts = { address, cluster, readAhead: new ReadAhead(), signal: options.signal };
+    const token = this.newToken();
+    token?.keepRenewed((previous) => this.renew(previous));
+    const parts = { address, cluster, token, readAhead: new ReadAhead(), signal: options.signal };
     const decode = parts.readAhead.metered<Response>(responseDeserialize);
-    return { path, encode, decode, more: [this.metadata(options), toGrpc(options)] as const, parts };
+    return { path, encode, decode, more: [this.metadata(options), toGrpc(options, token)] as const, parts };
+  }
+
+  private newToken(): CallToken | undefined {
+    return this.cluster.tokens && new CallToken(this.cluster.tokens);
+  }
+
+  /** Moves this connection's open calls to the current token. Any call can carry the header. */
+  private async renew(previous: string): Promise<void> {
+    const options = { timeoutMs: LIMITS.clientTimeoutMs, metadata: { [RENEWS_HEADER]: previous } };
+    await this.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, options);
   }
 
   private assertOpen(): void {
@@ -225,6 +242,7 @@ export class RpcClient<Service extends RpcService> {
   }
 }
 
-function toGrpc(options: CallOptions): GrpcCallOptions {
-  return options.timeoutMs === undefined ? {} : { deadline: Date.now() + options.timeoutMs };
+function toGrpc({ timeoutMs }: CallOptions, token: CallToken | undefined): GrpcCallOptions {
+  const options = timeoutMs === undefined ? {} : { deadline: Date.now() + timeoutMs };
+  return token === undefined ? options : { credentials: token.credentials, ...options };
 }

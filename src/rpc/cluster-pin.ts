@@ -1,5 +1,6 @@
 import { FlotillaError } from '../base/index.js';
 import { type ChannelSecurity, NO_SECURITY } from './channel-security.js';
+import type { TokenSource } from './token-source.js';
 
 /**
  * Names a cluster: in the headers of an answer, that of the node that gives it; in those of a request, the only one
@@ -11,9 +12,12 @@ export const CLUSTER_HEADER = 'flotilla-cluster-id';
 export class ClusterPin {
   /** How all these connections get in. */
   readonly security: ChannelSecurity;
+  /** Supplies the bearer token of each call, unless `security` has a fixed one. */
+  readonly tokens: TokenSource | undefined;
   private clusterId: string | undefined;
 
-  constructor(security: ChannelSecurity = NO_SECURITY) {
+  constructor(security: ChannelSecurity = NO_SECURITY, tokens?: TokenSource) {
+    this.tokens = tokens;
     this.security = security;
   }
 

@@ -80,6 +80,7 @@ export interface InboundStreamOptions extends InboundMethod {
 export class InboundStream extends EventEmitter implements Evictable, GrpcServerStream {
   readonly sentAfterMs: number;
   readonly caller: Caller;
+  credentials: Credentials;
   /** What the connection has not yet taken for this caller. */
   readonly unsent: UnsentResponses;
   private readonly options: InboundStreamOptions;
@@ -105,6 +106,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     super();
     this.sentAfterMs = options.sentAfterMs;
     this.caller = options.caller;
+    this.credentials = options.credentials;
     this.unsent = options.budgets.unsent;
     this.options = options;
     this.stream = options.stream;
@@ -206,10 +208,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
    * sends more than one message.
    */
   reauthenticate(authenticate: (credentials: Credentials) => unknown): void {
-    const { requestStream, responseStream, credentials } = this.options;
+    const { requestStream, responseStream } = this.options;
     if (!responseStream) return;
     try {
-      authenticate(credentials);
+      authenticate(this.credentials);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       // A caller reads this code as UNAVAILABLE, asks again, and hears why it is refused.

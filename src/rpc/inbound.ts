@@ -8,6 +8,7 @@ import {
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
 import { type Caller, CallLimit, FlotillaError, invalidArgument, LIMITS, NOBODY, present } from '../base/index.js';
 import { isCompression } from '../wire/index.js';
+import { CallExpiries } from './call-expiries.js';
 import { CallPace } from './call-pace.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
@@ -23,9 +24,9 @@ import {
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
-  whenExpired,
 } from './server-security.js';
 import { callerGone, refuseStream, resetStream } from './status.js';
+import { RENEWS_HEADER } from './token-source.js';
 
 const COMPRESSION_HEADER = 'grpc-encoding';
 
@@ -100,6 +101,7 @@ export class Inbound {
   private readonly metered: (caller: Caller) => Caller;
   private readonly onAnswered: OnAnswered | undefined;
   private readonly onConnected: OnConnected | undefined;
+  private readonly expiries = new CallExpiries((stream) => this.reauthenticateCall(stream));
   private lastStream = 0;
 
   constructor({
@@ -270,13 +272,13 @@ export class Inbound {
     });
     const id = String(++this.lastStream);
     this.streams.set(id, inbound);
-    const cancelExpiry = whenExpired(caller, () => this.reauthenticateCall(inbound));
+    this.expiries.watch(inbound, headers[RENEWS_HEADER]);
     const late =
       caller === NOBODY ? setTimeout(() => inbound.close(constants.NGHTTP2_CANCEL), LIMITS.logInMs) : undefined;
     stream.once('close', () => {
       this.streams.delete(id);
       budgets.ended();
-      cancelExpiry();
+      this.expiries.forget(inbound);
       clearTimeout(late);
     });
     // grpc-js takes messages as they are, and those that are compressed are inflated where there is a bound.

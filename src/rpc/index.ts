@@ -20,3 +20,4 @@ export type { OnMessage } from './flow-control.js';
 export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
 export { isUnknownMethod } from './status.js';
+export { TokenSource } from './token-source.js';

@@ -23,6 +23,7 @@ export { backlogOf } from './consumers/group-info.js';
 export type * from './consumers/group-member.js';
 export type * from './consumers/groups.js';
 export type * from './consumers/member-messages.js';
+export type { ScheduleUseCases } from './consumers/schedule.js';
 export type * from './consumers/webhooks.js';
 export {
   type Arrival,

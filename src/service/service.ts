@@ -11,6 +11,7 @@ import { RestoreUseCases } from './backup/restore.js';
 import { type AskNode, ClusterUseCases, type ClusterView } from './cluster/cluster.js';
 import { StatusUseCases } from './cluster/status-events.js';
 import { GroupUseCases } from './consumers/groups.js';
+import { ScheduleUseCases } from './consumers/schedule.js';
 import { WebhookUseCases } from './consumers/webhooks.js';
 import { Intake } from './produce/intake.js';
 import type { OnBatchFailed } from './produce/produce-session.js';
@@ -59,6 +60,7 @@ export class Service {
   readonly groups: GroupUseCases;
   readonly channels: ChannelUseCases;
   readonly webhooks: WebhookUseCases;
+  readonly schedule: ScheduleUseCases;
   /** Handles calls forwarded by other nodes. */
   readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
@@ -77,9 +79,10 @@ export class Service {
     this.events = new EventUseCases({ streams, metrics, reading, calls, view, intake: this.intake, ...observer });
     const catalogue = new Catalogue(streams, calls.leader, view);
     this.streams = new StreamUseCases({ streams, reading, calls, catalogue });
-    this.groups = new GroupUseCases({ streams, reading, calls, intake: this.intake, ...observer });
+    this.groups = new GroupUseCases({ streams, reading, calls, view, intake: this.intake, ...observer });
     this.channels = new ChannelUseCases(streams, calls);
-    this.webhooks = new WebhookUseCases(calls);
+    this.webhooks = new WebhookUseCases(calls, view);
+    this.schedule = new ScheduleUseCases(calls.leader, reading, view);
     this.traces = new TraceUseCases(streams, reading, calls);
     this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
     this.status = new StatusUseCases(calls.leader);

@@ -202,7 +202,9 @@ function withDeadLetters(body: BodyReader, broken: readonly Broken[]): PackedBod
   const events = Array.from({ length: body.count }, (_, position) => {
     const event = body.eventAt(position, NO_ID, 0);
     const reason = reasons.get(position);
-    if (reason === undefined) return event;
+    // A delay stays relative, because the batch has no timestamp yet.
+    if (reason === undefined)
+      return event.deliverAt ? { ...event, deliverAt: undefined, ...body.scheduleOf(position) } : event;
     return systemCopy(DEAD_LETTERS, event, { 'dead-namespace': event.namespace, 'dead-reason': shortReason(reason) });
   });
   return packBody(events);

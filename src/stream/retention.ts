@@ -1,5 +1,5 @@
 import { counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { logBeginCommand, type StreamMachine, type StreamSettings, settingsCommand } from '../machine/stream/index.js';
+import { type LogBegin, type StreamMachine, type StreamSettings, settingsCommand } from '../machine/stream/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, type StreamOptions } from './stream-group.js';
@@ -9,9 +9,6 @@ interface Applied {
   readonly index: LogIndex;
   readonly nextCounter: number;
 }
-
-/** Runs `remove`, which deletes the events before a counter. It may read them first. */
-type Removing = (firstKept: number, remove: () => Promise<unknown>) => Promise<unknown>;
 
 /**
  * Keeps a stream within its settings. The leader alone finds out where the log should begin by now, at most once an
@@ -24,8 +21,8 @@ type Removing = (firstKept: number, remove: () => Promise<unknown>) => Promise<u
  */
 export class Retention {
   private readonly options: Omit<StreamOptions, 'random'>;
-  private readonly removing: Removing;
   private readonly deadline: Deadline;
+  private readonly removeBefore: (begin: LogBegin) => Promise<void>;
   private dueMs = Number.POSITIVE_INFINITY;
   private isChecking = false;
   /** As of the last look. */
@@ -34,9 +31,9 @@ export class Retention {
   /** When the first event that is kept gets too old, or a failed look is tried again. */
   private againMs = Number.POSITIVE_INFINITY;
 
-  constructor(options: Omit<StreamOptions, 'random'>, removing: Removing = (_, remove) => remove()) {
-    this.removing = removing;
+  constructor(options: Omit<StreamOptions, 'random'>, removeBefore: Retention['removeBefore']) {
     this.options = options;
+    this.removeBefore = removeBefore;
     this.deadline = options.deadlines.add(() => void this.check());
   }
 
@@ -104,10 +101,7 @@ export class Retention {
     const firstCounter = await this.firstToKeep(settings, applied);
     if (firstCounter > firstOf(group).firstCounter) {
       const index = firstCounter >= applied.nextCounter ? applied.index : await this.indexBefore(firstCounter);
-      if (index !== undefined)
-        await this.removing(firstCounter, () =>
-          group.execute(logBeginCommand(group.self, { firstCounter: counter(firstCounter), index })),
-        );
+      if (index !== undefined) await this.removeBefore({ firstCounter: counter(firstCounter), index });
     }
     const { maxAgeMs } = this.state.settings ?? {};
     if (maxAgeMs !== undefined) await this.planAge(maxAgeMs);

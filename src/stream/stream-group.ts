@@ -21,6 +21,15 @@ export interface StreamObserver {
   /** What the settings allow could not be brought about; it is tried again. */
   retentionFailed(error: FlotillaError): void;
   readonly index?: IndexObserver;
+  readonly schedule?: ScheduleObserver;
+}
+
+/** Called on the stream's leader. */
+export interface ScheduleObserver {
+  /** Retention removed pending events. The stream now starts at `firstCounter`. */
+  removed(events: number, firstCounter: number): void;
+  /** Due events cannot be released for now. */
+  releaseFailed(error: FlotillaError): void;
 }
 
 /** What all streams of a node may take together. */

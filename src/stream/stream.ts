@@ -1,5 +1,12 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
-import { DEAD_LETTERS_FLAG, type Event, type NamespaceFilter, type NewEvent, NO_PRODUCER } from '../event/index.js';
+import {
+  DEAD_LETTERS_FLAG,
+  type Event,
+  hasSchedules,
+  type NamespaceFilter,
+  type NewEvent,
+  NO_PRODUCER,
+} from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
@@ -40,6 +47,8 @@ import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
 import { inTurns } from './read-turns.js';
 import { Retention } from './retention.js';
+import { refusalByAge, requireScheduling } from './schedule/schedule-checks.js';
+import { Scheduler } from './schedule/scheduler.js';
 import { firstOf, isOvertaken, notOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
 
@@ -66,6 +75,7 @@ export class Stream {
   /** Its consumer groups. */
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
+  readonly schedule: Pick<Scheduler, 'list' | 'cancel'>;
   /** Those who listen here for what is not stored. */
   readonly listeners: Pick<Listeners, 'with' | 'hand'>;
   /** The reads by its channels here. */
@@ -94,7 +104,13 @@ export class Stream {
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
     this.arrivals = new Arrivals(options);
-    const retention = new Retention(options, (firstKept, remove) => consumers.removing(firstKept, remove));
+    const scheduler = new Scheduler(options, this, (schedule, body) =>
+      this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command)),
+    );
+    this.schedule = scheduler;
+    const retention = new Retention(options, (begin) =>
+      consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin)),
+    );
     const logTime = new LogTimeKeeper(options);
     let { firstCounter } = this.state.begin;
     group.listen({
@@ -102,6 +118,7 @@ export class Stream {
         const { appliedIndex, begin } = this.state;
         positions.note(clock.nowMs(), appliedIndex);
         index.notice();
+        scheduler.notice();
         retention.notice();
         consumers.notice();
         webhooks.notice();
@@ -112,6 +129,7 @@ export class Stream {
       clocksCompared: () => logTime.check(),
       stopped: () => {
         index.stop();
+        scheduler.stop();
         retention.stop();
         webhooks.stop();
         consumers.stop();
@@ -194,10 +212,10 @@ export class Stream {
 
   private async append(
     actor: ActorId,
-    batch: SubmittedBatch & { readonly progress?: Progress },
+    batch: SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    const { body: sent, stamp = NO_PRODUCER, conditions = [], progress, isOwn = false } = batch;
+    const { body: sent, stamp = NO_PRODUCER, conditions = [], progress, schedule, isOwn = false } = batch;
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
@@ -207,7 +225,9 @@ export class Stream {
       if (conditions.length > 0) guard = await this.conditions.look(conditions, guard);
       const lastEvents = unplaced ?? this.conditions.lastEventsAtOnce(body);
       try {
-        return await propose(appendCommand(actor, { body, stamp, lastEvents, progress, check, guard, isOwn }));
+        return await propose(
+          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, isOwn }),
+        );
       } catch (error) {
         const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
         if (!isOutdated || tries === LIMITS.appendTries) throw error;
@@ -217,7 +237,7 @@ export class Stream {
 
   /** A batch that takes time to look at keeps its place: those behind it wait for it. */
   private goesInLine(body: PackedBody): boolean {
-    const mustWait = !this.line.isEmpty || this.isThrottled;
+    const mustWait = !this.line.isEmpty || this.isThrottled || hasSchedules(body.body);
     return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
   }
 
@@ -230,7 +250,11 @@ export class Stream {
     const arrivedMs = this.options.clock.nowMs();
     return this.line.run(sent.body.byteLength, async () => {
       if (this.isThrottled) await this.index.throttle(arrivedMs);
-      const check = await checks.check(sent);
+      const isScheduled = hasSchedules(sent.body);
+      if (isScheduled) await requireScheduling(this.options, arrivedMs);
+      const checked = await checks.check(sent);
+      const refusal = isScheduled ? refusalByAge(this.options, sent) : undefined;
+      const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
       return { check, unplaced: conditions.takesTurns(body) ? await conditions.lastEventsInTurns(body) : undefined };
     });

@@ -192,6 +192,11 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
       'Counter of the first retained event, or of the next event if the stream is empty.',
     ),
     eventsRemoved: counter('flotilla_events_removed_total', 'Events deleted by retention since this node started.'),
+    scheduledEvents: gaugeByStream('flotilla_scheduled_events', 'Scheduled events that are not yet due.'),
+    scheduledRemoved: counter(
+      'flotilla_scheduled_events_removed_total',
+      'Scheduled events that retention deleted before their delivery, counted by the leader.',
+    ),
     scrubbedBytes: counter(
       'flotilla_scrubbed_bytes_total',
       'Size of the records in sealed segments that were verified in the background.',

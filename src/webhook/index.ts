@@ -1,3 +1,4 @@
 export { AddressGuard, type Network, parseNetwork } from './address-guard.js';
+export { checkHeaders } from './custom-headers.js';
 export { checkSecret, newSecret } from './signature.js';
 export { WebhookSender } from './webhook-sender.js';

@@ -7,6 +7,7 @@ import { excerpt, shorten } from '../event/index.js';
 import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/index.js';
 import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';
+import { redact } from './custom-headers.js';
 import { RequestSlots } from './request-slots.js';
 import { signatures } from './signature.js';
 
@@ -74,10 +75,13 @@ export class WebhookSender implements WebhookTransport {
     const { webhook } = request;
     const post = this.signed(request);
     let url = new URL(webhook.url);
+    const { origin } = url;
+    const withSecrets = { text: post.text, headers: { ...post.headers, ...webhook.headers } };
     for (let redirects = 0; ; redirects++) {
-      const { location, ...answer } = await this.send(url, post, signal);
+      const { location, ...received } = await this.send(url, url.origin === origin ? withSecrets : post, signal);
+      const answer = { ...received, answer: redact(received.answer, webhook.headers) };
       if (location === undefined) return answer;
-      const target = `it leads to ${excerpt(location)}`;
+      const target = `it leads to ${excerpt(redact(location, webhook.headers))}`;
       if (!REDIRECTS.includes(answer.status) || redirects >= webhook.maxRedirects)
         return { ...answer, error: `${target}, where this webhook does not follow` };
       const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined;
@@ -94,16 +98,17 @@ export class WebhookSender implements WebhookTransport {
     const nowMs = Date.now();
     const secrets = webhook.secrets.filter(({ untilMs = Number.POSITIVE_INFINITY }) => untilMs > nowMs);
     const timestamp = Math.floor(nowMs / 1000);
+    const id = webhook.uniqueIds === true ? `${webhook.incarnation}-${event.id}` : event.id;
     const headers = {
       'content-type': isCloudEvent ? 'application/cloudevents+json' : 'application/json',
       'content-length': Buffer.byteLength(text),
       'accept-encoding': 'identity',
       'user-agent': this.options.userAgent,
-      'webhook-id': event.id,
+      'webhook-id': id,
       'webhook-timestamp': timestamp,
       'webhook-signature': signatures(
         secrets.map(({ secret }) => secret),
-        event.id,
+        id,
         timestamp,
         text,
       ),

@@ -6,7 +6,7 @@ export * from './batch/packed-body.js';
 export * from './batch/payload.js';
 export * from './batch/record.js';
 export * from './filter/filter.js';
-export { parsePointInTime } from './filter/point-in-time.js';
+export { parseAbsoluteTime, parsePointInTime } from './filter/point-in-time.js';
 export * from './filter/times.js';
 export { portableTerm } from './filter/where-term.js';
 export type { CatalogueCopy, CopiedStream } from './json/catalogue-copy.js';
@@ -25,6 +25,7 @@ export {
 } from './json/event-json.js';
 export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, repeatedKey, valueText } from './json/json-keys.js';
+export { scheduleFrom } from './json/schedule-input.js';
 export * from './peer/node-key.js';
 export * from './peer/peer-messages.js';
 export * from './peer/plain-data.js';

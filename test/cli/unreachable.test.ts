@@ -25,6 +25,7 @@ const COMMANDS = [
   'trace 1.1',
   'channel list',
   'webhook list',
+  'scheduled list',
   'group list',
   'produce -n /a',
   'produce -n /a --stdin',

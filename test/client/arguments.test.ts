@@ -49,6 +49,11 @@ const WRONG_READS: Wrong = [
 ];
 
 const WRONG: Readonly<Record<Call, Wrong>> = {
+  scheduled: [[[{ limit: -1 }], 'limit: ']],
+  cancelScheduled: [
+    [[5], 'id: '],
+    [['x'], 'id: '],
+  ],
   produce: [
     [[], 'event: '],
     [[null], 'event: '],
@@ -195,6 +200,8 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   status: [],
   groups: [],
   channels: [],
+  scheduled: [],
+  cancelScheduled: ['1.1'],
   webhooks: [],
   formCluster: [[]],
   removeMember: [1],

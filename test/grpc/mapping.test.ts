@@ -13,6 +13,8 @@ const event = (parentId = ''): proto.NewEvent => ({
   type: '',
   contentType: '',
   metadata: new Map(),
+  deliverAtMs: 0,
+  delayMs: 0,
 });
 const produce = (given: Partial<proto.ProduceRequest>): proto.ProduceRequest => ({
   requestId: '7',

@@ -34,7 +34,13 @@ class Node {
     const metrics = createMetrics();
     metrics.close();
     const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
-    this.groups = new GroupUseCases({ streams, intake, calls: callsAlone(streams), reading: newReading() });
+    this.groups = new GroupUseCases({
+      view: () => ({ cluster: undefined }),
+      streams,
+      intake,
+      calls: callsAlone(streams),
+      reading: newReading(),
+    });
   }
 
   static async begin(): Promise<Node> {
@@ -228,14 +234,17 @@ test('a member at a follower is told to join again when that replica goes', asyn
   metrics.close();
   const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
   const fate = fateOf(
-    new GroupUseCases({ streams, intake, calls, reading: newReading() }).consume(ANYBODY, {
-      address: '',
-      answer: () => undefined,
-      receive: async (onRequest) => {
-        await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
-        await never();
+    new GroupUseCases({ view: () => ({ cluster: undefined }), streams, intake, calls, reading: newReading() }).consume(
+      ANYBODY,
+      {
+        address: '',
+        answer: () => undefined,
+        receive: async (onRequest) => {
+          await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
+          await never();
+        },
       },
-    }),
+    ),
   );
   await cluster.advance(100);
   assert.equal(fate.state, 'pending');

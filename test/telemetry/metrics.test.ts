@@ -57,6 +57,7 @@ function giveSeries(metrics: Metrics): void {
   for (const gauge of [...ofRaft, metrics.streamBytes, metrics.logBeginIndex, metrics.firstCounter])
     gauge.set({ stream: 'a' }, 1);
   for (const gauge of [metrics.matchIndex, metrics.replicationLag]) gauge.set({ stream: 'a', peer: 2 }, 1);
+  metrics.scheduledEvents.set({ stream: 'default' }, 0);
   const { redelivered, skipped, ...gauges } = metrics.consumerGroups;
   for (const gauge of Object.values(gauges)) gauge.set({ stream: 'a', group: 'billing' }, 1);
   for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });

@@ -5,7 +5,7 @@ import { afterEach, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { Webhook } from '../../src/machine/stream/index.js';
 import type { WebhookAnswer } from '../../src/stream/index.js';
-import { AddressGuard, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
+import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
 import type { EventJson } from '../../src/wire/index.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { until } from '../support/until.js';
@@ -223,5 +223,46 @@ describe('webhook: where it may go', () => {
       /no webhook may/,
     );
     assert.equal(target.requests.length, 1);
+  });
+});
+
+describe('webhook: custom headers', () => {
+  const headers = { Authorization: 'Bearer top-secret', 'User-Agent': 'shop' };
+
+  it('follows a redirect with them only within the origin', async () => {
+    const other = await receiverOf();
+    const first = await receiverOf(
+      (_, count) => (response) => response.writeHead(307, { location: count === 1 ? '/moved' : other.url }).end(),
+    );
+    assert.equal((await send(first.url, { headers, maxRedirects: 2 })).status, 204);
+    assert.deepEqual(
+      [...first.requests, ...other.requests].map((each) => [each.headers.authorization, each.headers['user-agent']]),
+      [Object.values(headers), Object.values(headers), [undefined, 'flotilla/test']],
+    );
+  });
+
+  it('masks their values in a response, including one that is cut off', async () => {
+    const start = 'got Bearer top-secret, unknown token top-secret'.padEnd(LIMITS.webhookAnswerBytes - 8);
+    const receiver = await receiverOf(() => (response) => response.writeHead(401).end(`${start}top-secret`));
+    assert.match((await send(receiver.url, { headers })).answer, /^got \*{3}, unknown token \*{3} +\*{3}$/);
+  });
+
+  it('rejects invalid ones without quoting a value', () => {
+    const many = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`x-${at}`, 'hidden']));
+    const cases: [Record<string, string>, RegExp][] = [
+      [{ a: 'hidden\r\nb: c' }, /printable ASCII/],
+      [{ a: 'hidden€' }, /printable ASCII/],
+      [{ 'Bearer hidden': '' }, /invalid name/],
+      [{ 'Webhook-Id': 'hidden' }, /reserved/],
+      [{ 'content-length': '0' }, /reserved/],
+      [{ a: 'hidden', A: 'hidden' }, /twice/],
+      [{ a: 'hidden'.repeat(2000) }, /limit of 8192/],
+      [many, /limit of 32/],
+    ];
+    for (const [invalid, why] of cases)
+      assert.throws(
+        () => checkHeaders(invalid),
+        ({ message }: Error) => why.test(message) && !message.includes('hidden'),
+      );
   });
 });

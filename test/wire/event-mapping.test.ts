@@ -11,6 +11,8 @@ const message: proto.NewEvent = {
   type: '',
   contentType: '',
   metadata: new Map(),
+  deliverAtMs: 0,
+  delayMs: 0,
 };
 
 describe('event mapping', () => {

@@ -9,6 +9,8 @@ export interface AskOptions extends AttemptOptions {
   readonly attemptMs?: number;
   /** Whether it goes on after a failure that the table of errors calls final. */
   readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
+  /** A feature of release 0.2.0 that the request uses. The request is never sent to an older node. */
+  readonly feature?: string | undefined;
 }
 
 /** To ask twice is to ask once: a change whose outcome is unknown is asked for again. */
@@ -29,7 +31,7 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
   const beginMs = performance.now();
   for (;;) {
     try {
-      if (!isRead) await requireAnswer(context, attempts, signal);
+      if (!isRead || options.feature !== undefined) await requireAnswer(context, attempts, options);
       const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), attemptMs);
       const call = { timeoutMs, signal };
       const response = await askOnce(context, attempts.address, service, name, request, call);
@@ -49,18 +51,21 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
 async function requireAnswer(
   context: ClientContext,
   attempts: Attempts,
-  signal: AbortSignal | undefined,
+  { signal, feature }: AskOptions,
 ): Promise<void> {
   const { address } = attempts;
   const timeoutMs = attempts.overdueMs();
   try {
-    await askOnce(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, { timeoutMs, signal });
+    const call = { timeoutMs, signal };
+    const { highestVersion } = await askOnce(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
+    if (feature !== undefined && highestVersion === 0)
+      throw new FlotillaError('UPGRADE_NEEDED', `${address} does not support ${feature}; upgrade to 0.2.0 or later`);
   } catch (error) {
     const cause = toFlotillaError(error);
     if (cause.uncertain)
       throw new FlotillaError('UNREACHABLE', `${address} is not responding: ${cause.message}`, { cause });
     // That is an answer, too, and what is asked for may need no credential.
-    if (cause.code !== 'UNAUTHENTICATED') throw cause;
+    if (cause.code !== 'UNAUTHENTICATED' || feature !== undefined) throw cause;
   }
   attempts.contact();
 }

@@ -103,6 +103,28 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return infoOf(await askInTurn(this.context, GROUP, 'resetGroup', request, repeatable(options)));
   }
 
+  /**
+   * Stops deliveries to all consumers until {@link resume}. Consumers stay connected and finish the events that they
+   * have already received.
+   *
+   * @example
+   * await client.group('billing').pause();
+   */
+  async pause(options: CallOptions = {}): Promise<GroupInfo> {
+    return await this.changePause('pauseGroup', options);
+  }
+
+  /** Resumes deliveries after {@link pause}. */
+  async resume(options: CallOptions = {}): Promise<GroupInfo> {
+    return await this.changePause('resumeGroup', options);
+  }
+
+  private async changePause(method: 'pauseGroup' | 'resumeGroup', options: CallOptions): Promise<GroupInfo> {
+    const request = { stream: this.context.stream, name: this.name };
+    const asking = { ...repeatable(options), feature: 'pausing consumer groups' };
+    return infoOf(await askInTurn(this.context, GROUP, method, request, asking));
+  }
+
   /** Deletes the consumer group. Its consumers fail with NOT_FOUND. */
   async delete(options: CallOptions = {}): Promise<void> {
     const request = { stream: this.context.stream, name: this.name };

@@ -16,6 +16,8 @@ export interface GroupInfo extends FilterInfo {
   readonly name: string;
   /** Increases each time the consumer group is reset. */
   readonly generation: number;
+  /** Whether deliveries are paused. */
+  readonly paused: boolean;
   /** The number of events after the group's position, matching or not, plus parked events being replayed. */
   readonly lag: number;
   /** The number of matching events that are not yet settled. Use it to scale workers. */

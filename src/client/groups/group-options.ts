@@ -50,7 +50,7 @@ const SETTINGS = { ...DELIVERY_KINDS, ackTimeoutMs: 'any', maxInFlight: 'any', m
 
 /** Keys of `info()` that are not settings. */
 export const PROGRESS_KEYS = [
-  ...'name generation members lag inFlight acknowledged parked skipped redelivered'.split(' '),
+  ...'name generation paused members lag inFlight acknowledged parked skipped redelivered'.split(' '),
   ...'backlog backlogAgeMs backlogComplete backlogCountedThrough'.split(' '),
 ];
 

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkNewEvent, type EventId, type NewEvent, parseEventId, sizeOf } from '../../event/index.js';
-import { encodePayload, invalidPayload } from '../../wire/index.js';
+import { encodePayload, invalidPayload, scheduleFrom } from '../../wire/index.js';
 import { type KindsOf, optionsCheck } from '../option-check.js';
 
 /** An event to append. */
@@ -20,6 +20,13 @@ export interface EventInput {
   readonly contentType?: string | undefined;
   /** Limited to 8 KiB, including `type` and `contentType`. */
   readonly metadata?: Readonly<Record<string, string>> | ReadonlyMap<string, string> | undefined;
+  /**
+   * Consumer groups and webhooks receive the event no earlier than this time: a Date, ISO 8601 text or Unix
+   * milliseconds. Reads see it immediately.
+   */
+  readonly deliverAt?: Date | string | number | undefined;
+  /** An alternative to `deliverAt`: milliseconds after the event is appended, by the cluster's clock. */
+  readonly delayMs?: number | undefined;
 }
 
 const KINDS: KindsOf<EventInput> = {
@@ -29,6 +36,8 @@ const KINDS: KindsOf<EventInput> = {
   type: 'any',
   contentType: 'any',
   metadata: 'any',
+  deliverAt: 'any',
+  delayMs: 'any',
 };
 
 /** Keys of an event that was read, in its plain, typed and JSON forms. */
@@ -81,7 +90,8 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
   };
   checkTypes(event, field);
   checkNewEvent(event, LARGEST, field);
-  return event;
+  if (input.deliverAt === undefined && input.delayMs === undefined) return event;
+  return Object.assign(event, scheduleFrom(input.deliverAt, input.delayMs, field));
 }
 
 /** {@link toNewEvent} for each; an error names the event as `events[3]`. */

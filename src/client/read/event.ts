@@ -22,7 +22,7 @@ import {
 /** Where the parts of an event are read from when they are asked for. Positions count from 0. */
 export type EventSource = Pick<
   BodyReader,
-  'namespaceOf' | 'dataOf' | 'parentOf' | 'typeOf' | 'contentTypeOf' | 'metadataOf' | 'eventAt'
+  'namespaceOf' | 'dataOf' | 'parentOf' | 'typeOf' | 'contentTypeOf' | 'metadataOf' | 'deliverAtOf' | 'eventAt'
 >;
 
 const NO_METADATA: ReadonlyMap<string, string> = new Map();
@@ -75,6 +75,12 @@ export class Event {
 
   get timestamp(): Date {
     return new Date(this.timestampMs);
+  }
+
+  /** The delivery time, if the event was appended with `deliverAt` or `delayMs`. */
+  get deliverAt(): Date | undefined {
+    const dueMs = this.source.deliverAtOf(this.position, this.timestampMs);
+    return dueMs === undefined ? undefined : new Date(dueMs);
   }
 
   /** The payload, possibly empty. It is a view of the received message, so copy it for long-term storage. */
@@ -155,6 +161,7 @@ function sourceOf(event: PlainNonDurableEvent): EventSource {
     typeOf: () => event.type,
     contentTypeOf: () => event.contentType,
     metadataOf: () => event.metadata,
+    deliverAtOf: () => event.deliverAt,
     eventAt: (_, id) => ({ ...event, id }),
   };
 }

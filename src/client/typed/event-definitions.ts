@@ -73,6 +73,7 @@ export class EventDefinitions<Schemas extends EventSchemas> implements EventForm
       const typed: TypedEvent = {
         ...{ id, template: template.text, params, namespace, data },
         ...{ type, parentId, timestamp, metadata },
+        ...(event.deliverAt && { deliverAt: event.deliverAt }),
       };
       return typed as EventAt<Schemas>;
     } catch (error) {

@@ -22,6 +22,8 @@ export interface TypedEvent<Template extends string = string, Data = unknown> {
   readonly parentId: string | undefined;
   /** Set by the stream's leader; not monotonic. */
   readonly timestamp: Date;
+  /** The delivery time of a scheduled event. */
+  readonly deliverAt?: Date;
   readonly metadata: ReadonlyMap<string, string>;
 }
 

@@ -3,6 +3,7 @@ import type { CallContext, Handlers, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { type LegacyRelease, legacyReleaseOf, sendsOptionalZeros } from './client-release.js';
 import { trackingPresence, wasSent } from './field-presence.js';
+import { withLegacyBatches } from './legacy-batches.js';
 import { withLegacyCheckpoint } from './legacy-checkpoint.js';
 
 type Backups = typeof proto.BackupServiceDefinition;
@@ -31,7 +32,8 @@ export class LegacyClients {
   events(handlers: Handlers<Events>): Adapted<Events> {
     const read: Handlers<Events>['read'] = (request, stream, call) => {
       const isEpoch = request.untilMs === 0 && this.isExplicit(request, UNTIL_MS, call);
-      return handlers.read(isEpoch ? { ...request, untilMs: 1 } : request, stream, call);
+      const responses = this.releaseOf(call) === undefined ? stream : withLegacyBatches(stream);
+      return handlers.read(isEpoch ? { ...request, untilMs: 1 } : request, responses, call);
     };
     return [trackingPresence(proto.EventServiceDefinition, 'read'), { ...handlers, read }];
   }

@@ -59,6 +59,11 @@ export const APPENDED_LINE: Schema = {
 
 export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, { next: NEXT, total: COUNT });
 
+export const SCHEDULED = object(
+  { events: listOf(EVENT) },
+  { next: NEXT, total: count('number of pending events; absent if globs or permissions restrict the listing') },
+);
+
 export const TRACE = object({
   events: listOf(object({ id: ID, timestamp: TIME, namespace: TEXT, depth: COUNT }, { parentId: ID, type: TEXT })),
   truncated: FLAG,
@@ -117,6 +122,7 @@ export const GROUP = object({
   name: TEXT,
   settings: object({ ...DELIVERING, ackTimeoutMs: COUNT, maxInFlight: COUNT, maxInFlightPerMember: COUNT }),
   generation: count('incremented by each reset'),
+  paused: FLAG,
   ...PROGRESS,
   inFlight: COUNT,
   members: listOf(object({ address: TEXT, inFlight: COUNT })),
@@ -135,6 +141,8 @@ const WEBHOOK_KEYS: Keys = {
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: COUNT,
   maxPerMinute: count('request rate limit; 0 for no limit'),
+  headerNames: listOf(text('name of a custom request header; values are never returned')),
+  uniqueIds: FLAG,
   ...DELIVERING,
   ...PROGRESS,
 };

@@ -19,6 +19,11 @@ export const NEW_EVENT: Schema = {
   properties: {
     ...NEW_EVENT_KEYS,
     data: { description: 'a string is stored as text, and any other JSON value as application/json' },
+    deliverAt: {
+      type: ['string', 'integer'],
+      description: 'when consumer groups and webhooks receive the event: ISO 8601 or Unix milliseconds',
+    },
+    delayMs: { type: 'integer', minimum: 0, description: 'alternative to deliverAt: delay after the append' },
     durable: { type: 'boolean', description: 'false: not stored, only for those who are listening now' },
   },
   required: ['namespace'],
@@ -27,7 +32,12 @@ export const NEW_EVENT: Schema = {
 
 export const EVENT: Schema = {
   type: 'object',
-  properties: { id: ID, timestamp: { type: 'string', description: 'ISO 8601, UTC' }, ...NEW_EVENT_KEYS },
+  properties: {
+    id: ID,
+    timestamp: { type: 'string', description: 'ISO 8601, UTC' },
+    deliverAt: { type: 'string', description: 'delivery time of a scheduled event' },
+    ...NEW_EVENT_KEYS,
+  },
   required: ['id', 'timestamp', 'namespace'],
 };
 

@@ -7,6 +7,7 @@ import { clusterRoutes } from './cluster-routes.js';
 import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { json, type Route } from './route.js';
+import { scheduleRoutes } from './schedule-routes.js';
 import { streamRoutes } from './stream-routes.js';
 import { webhookRoutes } from './webhook-routes.js';
 
@@ -17,6 +18,7 @@ const ROUTES = [
   channelRoutes,
   groupRoutes,
   webhookRoutes,
+  scheduleRoutes,
   keyRoutes,
   userRoutes,
   tokenRoutes,

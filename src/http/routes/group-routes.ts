@@ -210,8 +210,26 @@ export function groupRoutes({ groups }: Service): Route[] {
       },
     ),
     resetRoute(groups),
+    ...pauseRoutes(groups),
     ...memberRoutes(groups),
     ...parkedRoutes(groups),
+  ];
+}
+
+function pauseRoutes(groups: Service['groups']): Route[] {
+  return [
+    apiRoute(
+      'POST',
+      `${GROUPS}/{name}/pause`,
+      { call: 'GroupService/PauseGroup', summary: 'Pause a consumer group', answer: answers.GROUP },
+      async ({ caller, names }) => json(200, groupToJson(await groups.pause(caller, named(names)))),
+    ),
+    apiRoute(
+      'POST',
+      `${GROUPS}/{name}/resume`,
+      { call: 'GroupService/ResumeGroup', summary: 'Resume a consumer group', answer: answers.GROUP },
+      async ({ caller, names }) => json(200, groupToJson(await groups.resume(caller, named(names)))),
+    ),
   ];
 }
 
@@ -342,7 +360,7 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
 
 function groupToJson(info: GroupInfo): Record<string, unknown> {
   const { position: _, ...group } = info;
-  return { ...group, ...backlogOf(info) };
+  return { ...group, paused: info.paused ?? false, ...backlogOf(info) };
 }
 
 function parkedToJson({ event, copyId, parkedMs, ...parked }: ParkedEvent): Record<string, unknown> {

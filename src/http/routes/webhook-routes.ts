@@ -23,6 +23,12 @@ const SETTINGS = {
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: { type: 'integer', minimum: 0 },
   maxPerMinute: { type: 'integer', minimum: 0, description: 'request rate limit; 0 for no limit' },
+  headers: {
+    type: 'object',
+    additionalProperties: { type: 'string' },
+    description: 'replaces all custom request headers; the values are never returned',
+  },
+  uniqueIds: { type: 'boolean', description: 'make webhook-id unique across streams (default: false)' },
 } as const;
 
 const SECRET = {
@@ -196,6 +202,8 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unkno
     ...{ name, url, pausedFor, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
+    headerNames: info.headerNames ?? [],
+    uniqueIds: info.uniqueIds ?? false,
   };
 }
 

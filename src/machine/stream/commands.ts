@@ -20,6 +20,7 @@ import { encodeGroupChange, type GroupChange, groupKey } from './consumer-groups
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
 import type { NewestEvent, UnplacedEvents } from './recent-events.js';
+import type { EncodedScheduleUpdate } from './schedule.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
 /** How much of a stream is kept; what is absent has no bound. */
@@ -122,10 +123,15 @@ interface SettingsContent extends StreamSettings {
   readonly validation: ValidationChanges;
 }
 
-export function decodeLogBegin(payload: Uint8Array): LogBegin {
-  const names = { firstCounter: 'number', index: 'number' } as const;
-  const { firstCounter, index } = decode<LogBegin>('log-begin', payload, names);
-  if (firstCounter !== undefined && index !== undefined) return { firstCounter, index };
+export interface LogBeginContent extends LogBegin {
+  /** The number of pending scheduled events that it removes. Omitted if 0. */
+  readonly scheduled?: number;
+}
+
+export function decodeLogBegin(payload: Uint8Array): LogBeginContent {
+  const names = { firstCounter: 'number', index: 'number', scheduled: 'number' } as const;
+  const { firstCounter, index, ...rest } = decode<LogBeginContent>('log-begin', payload, names);
+  if (firstCounter !== undefined && index !== undefined) return { firstCounter, index, ...rest };
   throw unknownContent('a log-begin record without a counter or an index');
 }
 
@@ -169,6 +175,8 @@ export interface AppendCommand extends Command {
   readonly check: BatchCheck | undefined;
   /** What has become of events that a group was given: in force exactly where the batch is appended. */
   readonly progress: Progress | undefined;
+  /** Takes effect atomically with the batch. */
+  readonly schedule: EncodedScheduleUpdate | undefined;
   /** The stream's own events, not those of a producer. */
   readonly isOwn: boolean;
 }
@@ -216,7 +224,7 @@ export type StreamCommand = AppendCommand | OpenCommand | GroupCommand | ChangeS
 /** What the leader gets of a command that another node has taken in. Throws NOT_LEADER where none may pass it on. */
 export function forwardedBatchOf(command: StreamCommand) {
   // The progress of a consumer group counts only where the leader has made it.
-  if (command.kind !== 'events' || command.progress !== undefined)
+  if (command.kind !== 'events' || command.progress !== undefined || command.schedule !== undefined)
     throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
   const { body, check, stamp, guard } = command;
   // What was found here does not count there: the leader gets what was sent.
@@ -224,16 +232,16 @@ export function forwardedBatchOf(command: StreamCommand) {
 }
 
 export type NewAppend = Pick<AppendCommand, 'body'> &
-  Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress' | 'isOwn'>>;
+  Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress' | 'schedule' | 'isOwn'>>;
 
 export function appendCommand(
   actor: ActorId,
-  { body, stamp = NO_PRODUCER, guard, check, lastEvents, progress, isOwn = false }: NewAppend,
+  { body, stamp = NO_PRODUCER, guard, check, lastEvents, progress, schedule, isOwn = false }: NewAppend,
 ): AppendCommand {
   return {
     kind: 'events',
     actor,
-    payloadBytes: bytesOf(body.body) + (progress === undefined ? 0 : BATCH_HEADER_BYTES + progress.payload.byteLength),
+    payloadBytes: bytesOf(body.body) + bytesOf(progress?.payload) + bytesOf(schedule?.payload),
     eventCount: body.count,
     body,
     stamp,
@@ -241,12 +249,13 @@ export function appendCommand(
     guard,
     check,
     progress,
+    schedule,
     isOwn,
   };
 }
 
 /** Where there are no events, there is no header for them either. */
-function bytesOf({ byteLength }: Uint8Array): number {
+function bytesOf({ byteLength }: Uint8Array = NO_EVENTS.body): number {
   return byteLength === 0 ? 0 : BATCH_HEADER_BYTES + byteLength;
 }
 
@@ -279,8 +288,8 @@ export function settingsCommand(
   return { ...command, isUnconditional: validation === undefined, validation };
 }
 
-export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegin): StateCommand {
-  return stateCommand('log-begin', actor, encodeContent({ firstCounter, index }));
+export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegin, scheduled = 0): StateCommand {
+  return stateCommand('log-begin', actor, encodeContent({ firstCounter, index, ...(scheduled > 0 && { scheduled }) }));
 }
 
 /** Sets log time back to `timeMs`, UTC milliseconds. */

@@ -7,6 +7,7 @@ export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, marksLegacyRange, 
 export * from './log-time.js';
 export * from './producers.js';
 export * from './recent-events.js';
+export * from './schedule.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';

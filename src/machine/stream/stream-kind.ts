@@ -15,6 +15,7 @@ import {
   NO_PRODUCER,
   PROGRESS_FLAG,
   type ProducerStamp,
+  SCHEDULE_FLAG,
   writeBatchHeader,
 } from '../../event/index.js';
 import type { Admission, CommandPlace, Decision, MachineKind, RecordPlace } from '../state-machine.js';
@@ -23,6 +24,7 @@ import { type ConsumerGroups, groupKey } from './consumer-groups.js';
 import { GuardAdmission } from './guards.js';
 import type { BatchBody, KnownBatch } from './known-batches.js';
 import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
+import { ScheduleAdmission } from './schedule.js';
 import { StreamMachine } from './stream-machine.js';
 import { ValidationAdmission } from './validation.js';
 
@@ -34,7 +36,8 @@ interface TailBatch {
 }
 
 /** What of the state a leader decides by. */
-type Decided = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'>;
+type Decided = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
+  Partial<Pick<StreamMachine, 'schedule'>>;
 
 /**
  * A leader's decisions about a stream's commands, against its whole log: what has taken effect, and what this leader
@@ -57,6 +60,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly changedGroups = new Map<string, LogIndex>();
   private readonly guards = new GuardAdmission();
   private readonly validation = new ValidationAdmission();
+  private readonly schedule = new ScheduleAdmission();
   private readonly term: Term;
 
   constructor(term: Term) {
@@ -71,6 +75,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'settings' && command.validation !== undefined)
       return this.validation.decideChange(command.validation, machine.validation);
     if (command.kind !== 'events') return APPEND;
+    if (command.schedule !== undefined) return this.schedule.decide(command.schedule, machine.schedule);
     const { guard, check, progress } = command;
     // Before all else: whatever is looked at again keeps its order so.
     const outdated = command.body.count === 0 ? undefined : this.validation.outdated(check, machine.validation);
@@ -118,6 +123,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   appended(command: StreamCommand, { index, firstCounter }: CommandPlace): void {
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
+    if (command.kind === 'events' && command.schedule !== undefined) this.schedule.appended(index);
     if (command.kind === 'producer') this.openings.set(command.producer.name, index);
     if (command.kind === 'group') this.changedGroups.set(command.key, index);
     if (command.kind === 'settings' && command.validation !== undefined) this.validation.changed(index);
@@ -249,8 +255,11 @@ function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], 
       offset += command.payloadBytes;
       continue;
     }
-    const { actor, stamp, body, check, progress } = command;
-    if (progress !== undefined) offset = writeProgress(payload, offset, progress, { actor, ...place });
+    const { actor, stamp, body, check, progress, schedule } = command;
+    if (progress !== undefined)
+      offset = writePart(payload, offset, progress, { flags: PROGRESS_FLAG, actor, ...place });
+    if (schedule !== undefined)
+      offset = writePart(payload, offset, schedule, { flags: SCHEDULE_FLAG, actor, ...place });
     if (body.count === 0) continue;
     writeBatchHeader(payload, offset, {
       flags: check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG,
@@ -268,15 +277,15 @@ function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], 
   }
 }
 
-/** Returns where it ends. */
-function writeProgress(
+/** Writes a batch without events, and returns the offset after it. */
+function writePart(
   target: Uint8Array,
   offset: number,
-  { payload }: Progress,
-  { actor, firstCounter, timestampMs }: RecordPlace & { readonly actor: ActorId },
+  { payload }: Pick<Progress, 'payload'>,
+  { flags, actor, firstCounter, timestampMs }: RecordPlace & { readonly flags: number; readonly actor: ActorId },
 ): number {
   writeBatchHeader(target, offset, {
-    flags: PROGRESS_FLAG,
+    flags,
     actor,
     count: 0,
     baseCounter: firstCounter,

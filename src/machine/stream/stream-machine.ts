@@ -22,6 +22,7 @@ import {
   decodeOpenProducer,
   decodeSettings,
   type LogBegin,
+  type LogBeginContent,
   plainSettings,
   type StreamSettings,
 } from './commands.js';
@@ -35,6 +36,7 @@ import {
 import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
+import { type ScheduleState, scheduleAfter, scheduleAfterRetention } from './schedule.js';
 import { changedValidation, type Validation } from './validation.js';
 
 interface State {
@@ -52,6 +54,7 @@ interface State {
   begin: LogBegin;
   /** By name; another array after each change. */
   channels: readonly Channel[];
+  schedule: ScheduleState | undefined;
 }
 
 /** The line before the producers; what has nothing to say is left out. */
@@ -107,7 +110,15 @@ export class StreamMachine implements StateMachine {
     const begin = { firstCounter: counter(1), index: logIndex(0) };
     const place = { index: logIndex(0), nextCounter: counter(1), timeMs: 0, producersMs: 0 };
     return new StreamMachine(
-      { ...place, corrections: [], settings: undefined, validation: undefined, begin, channels: [] },
+      {
+        ...place,
+        corrections: [],
+        settings: undefined,
+        validation: undefined,
+        begin,
+        channels: [],
+        schedule: undefined,
+      },
       new ProducerTable(),
     );
   }
@@ -126,10 +137,10 @@ export class StreamMachine implements StateMachine {
       producers = rest;
       return { ...group, ...decodeContent<Pick<ConsumerGroup, 'attempts'>>('the attempts of a webhook', attempts) };
     });
-    const { index, nextCounter, timeMs, settings, validation, begin } = state;
+    const { index, nextCounter, timeMs, settings, validation, begin, schedule } = state;
     const { producersMs = timeMs, corrections = [], channels = [] } = state;
     const machine = new StreamMachine(
-      { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels },
+      { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels, schedule },
       ProducerTable.decode(producers),
       groups && new ConsumerGroups(all, groups.generation),
     );
@@ -154,6 +165,7 @@ export class StreamMachine implements StateMachine {
       ...(validation === undefined ? {} : { validation }),
       begin: { firstCounter: begin.firstCounter, index: begin.index },
       ...(channels.length === 0 ? {} : { channels }),
+      schedule: this.state.schedule,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
     });
@@ -215,6 +227,11 @@ export class StreamMachine implements StateMachine {
     return this.state.channels;
   }
 
+  /** Undefined if no event ever had a delivery time. */
+  get schedule(): ScheduleState | undefined {
+    return this.state.schedule;
+  }
+
   /** Whether the producer rules of release a8c31cb are in force. */
   get isLegacy(): boolean {
     return this.legacy !== undefined;
@@ -259,6 +276,7 @@ export class StreamMachine implements StateMachine {
         this.selectRules(record);
         return;
       case 'events':
+        this.state.schedule = scheduleAfter(this.state.schedule, record);
         for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
         if (!this.groups.isUntouched)
           for (const progress of progressIn(payload)) this.progress(decodeProgress(progress));
@@ -300,10 +318,11 @@ export class StreamMachine implements StateMachine {
   }
 
   /** Two leaders may have said it in turn: it never goes back, and never beyond what there is. */
-  private beginAt(begin: LogBegin, recordIndex: LogIndex, nextCounter: Counter): void {
+  private beginAt({ scheduled = 0, ...begin }: LogBeginContent, recordIndex: LogIndex, nextCounter: Counter): void {
     if (begin.firstCounter <= this.state.begin.firstCounter) return;
     if (begin.firstCounter > nextCounter || begin.index >= recordIndex) return;
     this.state.begin = begin;
+    if (scheduled > 0) this.state.schedule &&= scheduleAfterRetention(this.state.schedule, scheduled, recordIndex);
     this.groups.beginAt(begin.firstCounter);
     this.state.corrections = this.state.corrections.filter((correction) => correction.index > begin.index);
   }

@@ -27,6 +27,10 @@ export interface Webhook {
   /** Requests, evenly spaced; 0: no limit. */
   readonly maxPerMinute: number;
   readonly onUndeliverable: Undeliverable;
+  /** Custom request headers. Their values are secrets. Requires cluster version 4. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Whether `webhook-id` includes the stream's incarnation. Requires cluster version 4. */
+  readonly uniqueIds?: boolean;
   /** Why nothing is sent; empty: it is, in … */
   readonly pausedFor: string;
   /** … this incarnation of the stream: what was restored from a backup would send all of it a second time. */

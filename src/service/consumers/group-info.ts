@@ -7,6 +7,7 @@ import { firstPosition, lastCounterAt, startPosition } from '../read/read-positi
 import { checkedTime } from '../read/read-request.js';
 import { storedFilter } from '../read/stored-filter.js';
 import { requireIncarnation } from '../streams/streams.js';
+import { isPausedIn } from './pause.js';
 
 /** Settings as a caller gives them; what is absent has its default. */
 export type NewGroupSettings = {
@@ -26,23 +27,35 @@ export type GroupStart =
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
     Omit<GroupFigures, keyof BacklogFigures>,
-    Partial<BacklogFigures> {}
+    Partial<BacklogFigures> {
+  /** Absent if the leader is older than 0.2.0. */
+  readonly paused?: boolean;
+}
 
 /** Describes a group on the leader without reading the log. Throws NOT_FOUND. */
 export function infoOf(stream: Stream, name: string): GroupInfo {
   const group = groupOf(stream, name);
-  return describe(group, stream.consumers.figuresOf(group));
+  return describe(stream, group, stream.consumers.figuresOf(group));
 }
 
 /** Like {@link infoOf}, but waits briefly for the backlog to be counted. */
 export async function countedInfoOf(stream: Stream, name: string): Promise<GroupInfo> {
   const group = groupOf(stream, name);
-  return describe(group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
+  return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 
-function describe(group: ConsumerGroup, figures: GroupFigures): GroupInfo {
+function describe(stream: Stream, group: ConsumerGroup, figures: GroupFigures): GroupInfo {
   const { name, settings, generation, position, acknowledged, redelivered } = group;
-  return { name, settings, generation, position, acknowledged, redelivered, ...figures };
+  return {
+    name,
+    settings,
+    generation,
+    position,
+    acknowledged,
+    redelivered,
+    paused: isPausedIn(stream, group),
+    ...figures,
+  };
 }
 
 export function backlogOf(info: Partial<BacklogFigures>): BacklogFigures {

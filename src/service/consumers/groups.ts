@@ -15,12 +15,22 @@ import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall, LeaderUseCase } from '../routing/leader-calls.js';
 import type { Listing } from '../routing/stream-calls.js';
+import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
 import { findStream, type Streams } from '../streams/streams.js';
 import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
-import { changedSettings, countedInfoOf, infoOf, positionOf, requireOpenGroup, settingsOf } from './group-info.js';
+import {
+  changedSettings,
+  countedInfoOf,
+  groupOf,
+  infoOf,
+  positionOf,
+  requireOpenGroup,
+  settingsOf,
+} from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
 import { filterWithin, isVisible, requireManageable, requireVisible } from './group-scope.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
+import { changePause } from './pause.js';
 
 /** A group of a stream, of which an empty name is the default one's. */
 export interface GroupName {
@@ -47,6 +57,7 @@ export interface GroupUseCasesOptions {
   readonly intake: Intake;
   readonly reading: Reading;
   readonly calls: Calls;
+  readonly view: VersionView;
   readonly onSubscribed?: OnSubscribed | undefined;
 }
 
@@ -75,6 +86,9 @@ export class GroupUseCases {
   readonly change: LeaderCall<GroupChanges, GroupInfo>;
   /** Sets a group back, or on. */
   readonly reset: LeaderCall<GroupReset, GroupInfo>;
+  /** Stops new deliveries. Consumers stay connected and can settle the events that they hold. */
+  readonly pause: LeaderCall<GroupName, GroupInfo>;
+  readonly resume: LeaderCall<GroupName, GroupInfo>;
   readonly delete: LeaderCall<GroupName, void>;
   /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
   readonly pull: LeaderCall<GroupName & PullTerms, readonly Delivery[]>;
@@ -97,6 +111,12 @@ export class GroupUseCases {
     this.list = leader.define({ name: 'groups.list', ...LOOKING, run: onConfirmedLeader(list) });
     this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
     this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
+    const pausing = (name: string, isPaused: boolean): LeaderCall<GroupName, GroupInfo> => {
+      const run = onConfirmedLeader((stream, request: GroupName, scope) => setPaused(stream, request, isPaused, scope));
+      return sinceVersion4(options.view, () => 'pausing a consumer group', leader.define({ name, ...MANAGING, run }));
+    };
+    this.pause = pausing('groups.pause', true);
+    this.resume = pausing('groups.resume', false);
     this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
     this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
     const settleOnLeader = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
@@ -201,6 +221,12 @@ function list(stream: Stream, _: unknown, scope?: Scope): Promise<GroupInfo[]> {
 async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
   requireManageable(stream, name, scope);
   await stream.consumers.change({ action: 'reset', name, position: await positionOf(stream, start) });
+  return await countedInfoOf(stream, name);
+}
+
+async function setPaused(stream: Stream, { name }: GroupName, isPaused: boolean, scope?: Scope): Promise<GroupInfo> {
+  requireManageable(stream, name, scope);
+  await changePause(stream, groupOf(stream, name), isPaused);
   return await countedInfoOf(stream, name);
 }
 

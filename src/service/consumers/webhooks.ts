@@ -12,10 +12,11 @@ import {
   type WebhookSecret,
 } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import { checkSecret, newSecret } from '../../webhook/index.js';
+import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { countOf } from '../read/read-request.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
+import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
 import {
   changedSettings,
   countedInfoOf,
@@ -26,12 +27,16 @@ import {
   settingsOf,
 } from './group-info.js';
 import { type GroupName, onConfirmedLeader } from './groups.js';
+import { changePause } from './pause.js';
 
 /** What of a webhook's group there is to choose. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
 
 /** And of the webhook itself. */
-type Target = Pick<Webhook, 'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'maxPerMinute' | 'onUndeliverable'>;
+type Target = Pick<
+  Webhook,
+  'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'maxPerMinute' | 'onUndeliverable' | 'headers' | 'uniqueIds'
+>;
 
 /** As a caller gives them; what is absent has its default, or stays as it is. */
 export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Target[Name] | undefined };
@@ -60,7 +65,9 @@ export interface AttemptsRequest extends GroupName {
 }
 
 /** A webhook without its secrets, and how far its group is. */
-export interface WebhookInfo extends Omit<Webhook, 'secrets' | 'incarnation'>, GroupInfo {}
+export interface WebhookInfo extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers'>, GroupInfo {
+  readonly headerNames?: readonly string[];
+}
 
 export interface WebhookWithSecret {
   readonly webhook: WebhookInfo;
@@ -86,13 +93,13 @@ export class WebhookUseCases {
   readonly attempts: LeaderCall<AttemptsRequest, readonly WebhookAttempt[]>;
   readonly delete: LeaderCall<GroupName, void>;
 
-  constructor({ leader }: Pick<Calls, 'leader'>) {
+  constructor({ leader }: Pick<Calls, 'leader'>, view: VersionView) {
     const define = <Request extends { readonly stream: string }, Answer>(
       name: string,
       run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
     ): LeaderCall<Request, Answer> =>
       leader.define({ name: `webhooks.${name}`, action: 'manage', run: onConfirmedLeader(run) });
-    this.create = define('create', create);
+    this.create = sinceVersion4<NewWebhook, WebhookWithSecret>(view, newFeatureOf, define('create', create));
     this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
     this.list = define('list', (stream) =>
       Promise.all(
@@ -102,9 +109,9 @@ export class WebhookUseCases {
           .map(({ name }) => webhookInfoOf(stream, name)),
       ),
     );
-    this.change = define('change', change);
-    this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, 'somebody has paused it'));
-    this.resume = define('resume', (stream, { name }: GroupName) => setPaused(stream, name, ''));
+    this.change = sinceVersion4(view, newFeatureOf, define('change', change));
+    this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, true));
+    this.resume = define('resume', (stream, { name }: GroupName) => setPaused(stream, name, false));
     this.rotateSecret = define('rotateSecret', rotateSecret);
     this.test = define('test', test);
     this.attempts = define('attempts', attempts);
@@ -113,6 +120,11 @@ export class WebhookUseCases {
       await stream.consumers.change({ action: 'delete', name });
     });
   }
+}
+
+function newFeatureOf({ settings: { headers = {}, uniqueIds } }: WebhookChanges): string | undefined {
+  if (Object.keys(headers).length > 0) return 'a custom webhook header';
+  return uniqueIds === true ? 'a unique webhook id' : undefined;
 }
 
 /** A URL has to be given: this one is none. */
@@ -174,11 +186,8 @@ async function change(stream: Stream, { name, settings }: WebhookChanges): Promi
   return webhookInfoOf(stream, name);
 }
 
-async function setPaused(stream: Stream, name: string, pausedFor: string): Promise<WebhookInfo> {
-  const { incarnation } = stream.group;
-  // What is so already needs no change, and a reason that is there stays.
-  if ((pauseOf(webhookOf(stream, name).webhook, incarnation) === '') !== (pausedFor === ''))
-    await stream.consumers.change({ action: 'set', name, webhook: { pausedFor, incarnation } });
+async function setPaused(stream: Stream, name: string, isPaused: boolean): Promise<WebhookInfo> {
+  await changePause(stream, webhookOf(stream, name), isPaused);
   return webhookInfoOf(stream, name);
 }
 
@@ -224,9 +233,9 @@ function webhookOf(stream: Stream, name: string): WebhookGroup {
 }
 
 async function webhookInfoOf(stream: Stream, name: string): Promise<WebhookInfo> {
-  const { secrets, incarnation, ...webhook } = webhookOf(stream, name).webhook;
+  const { secrets, incarnation, headers = {}, ...webhook } = webhookOf(stream, name).webhook;
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
-  return { ...webhook, pausedFor, ...(await countedInfoOf(stream, name)) };
+  return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(await countedInfoOf(stream, name)) };
 }
 
 /** Throws ALREADY_EXISTS where the secret is not in force, because another one came at the same time. */
@@ -251,7 +260,20 @@ function targetOf(before: Target, settings: WebhookSettings): Target {
   checkRange('timeout_ms', timeoutMs, 1, LIMITS.webhookTimeoutMsMax);
   checkRange('max_redirects', maxRedirects, 0, LIMITS.webhookRedirects);
   checkRange('max_per_minute', maxPerMinute, 0, LIMITS.webhookPerMinuteMax);
-  return { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable };
+  return { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, ...addedOf(before, settings) };
+}
+
+/** The settings that need cluster version 4. They are omitted from the record unless they are in use. */
+function addedOf(before: Target, { url = before.url, headers, uniqueIds }: WebhookSettings): Partial<Target> {
+  const hadHeaders = Object.keys(before.headers ?? {}).length > 0;
+  if (headers !== undefined) checkHeaders(headers);
+  else if (hadHeaders && new URL(url).origin !== new URL(before.url).origin)
+    throw invalidArgument('url: the custom headers belong to another origin; specify them again or remove them');
+  const kept = headers ?? before.headers ?? {};
+  return {
+    ...((hadHeaders || Object.keys(kept).length > 0) && { headers: kept }),
+    ...(uniqueIds !== undefined && uniqueIds !== (before.uniqueIds ?? false) && { uniqueIds }),
+  };
 }
 
 function checkUrl(text: string): void {
@@ -260,7 +282,7 @@ function checkUrl(text: string): void {
     throw invalidArgument(`url: must be an http or https URL of at most ${LIMITS.webhookUrlLength} characters`);
   if (url.username !== '' || url.password !== '')
     throw invalidArgument(
-      'url: must not contain a user or password; receivers authenticate requests by their signature',
+      'url: must not contain a user or password; send credentials in an Authorization header instead',
     );
 }
 

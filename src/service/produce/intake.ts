@@ -5,6 +5,7 @@ import {
   compileConditions,
   type EventId,
   type EventLimits,
+  hasSchedules,
   type NewEvent,
   NO_PRODUCER,
   type ProducerStamp,
@@ -144,6 +145,7 @@ export class Intake {
   takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
     const scope = namespacesFor(caller, 'append', stream);
     const body = checkBatch(content, this.limits);
+    if (hasSchedules(body.body)) throw invalidArgument('events: deliverAt and delayMs require durable events');
     const { byteLength } = body.body;
     if (body.count > 1 && byteLength > LIMITS.publishedBytes)
       throw new FlotillaError(

@@ -1,9 +1,9 @@
 import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
-import type { Filter } from '../../wire/index.js';
 import { Search } from '../event-index/index.js';
 import { inTurns } from '../read-turns.js';
+import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, isOvertaken } from '../stream-group.js';
 import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
@@ -23,7 +23,7 @@ export class Feed {
   through: number;
   private readonly log: ScannedLog;
   private readonly settled: readonly CounterRange[];
-  private readonly filter: Filter;
+  private readonly filter: GroupFilter;
   private readonly matching: Search;
   private next: LogIndex | undefined;
 

@@ -1,10 +1,10 @@
 import { counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
-import type { Filter } from '../../wire/index.js';
 import { type EventIndex, Search } from '../event-index/index.js';
 import type { LogMatches, Turns } from '../ports.js';
 import { inTurns } from '../read-turns.js';
+import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../stream-group.js';
 import { selected } from './selected.js';
 
@@ -23,7 +23,7 @@ export interface ScanStep {
 /** Yields the retained events in a range of counters that match a filter, one read at a time. */
 export async function* scanLog(
   { group, index, turns }: ScannedLog,
-  filter: Filter,
+  filter: GroupFilter,
   [first, last]: CounterRange,
 ): AsyncGenerator<ScanStep, void, undefined> {
   const matching = new Search(index, filter.namespaces, { turns, afterCounter: first - 1 });

@@ -1,6 +1,7 @@
 import type { Counter } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
+import type { QueuedEvent } from '../schedule/due-copies.js';
 import { DeliveryHistory } from './delivery-history.js';
 import type { Lease } from './member.js';
 
@@ -15,6 +16,8 @@ const SLAB_BYTES = 2048;
 interface Shared extends Pick<Event, 'timestampMs' | 'type' | 'contentType'>, Pick<Event['id'], 'actor'> {
   /** Holds its data. */
   readonly slab: ArrayBuffer;
+  /** What consumers see of an event with a delivery time. Such an event shares nothing. */
+  readonly scheduled?: Pick<Event, 'id' | 'timestampMs' | 'deliverAt'>;
 }
 
 /** Events that go out one by one, each when the one before it is settled. */
@@ -72,9 +75,10 @@ export class OpenEvent {
 
   get event(): Event {
     const { counter, parentId, namespace, metadata } = this;
-    const { slab, actor, timestampMs, type, contentType } = this.shared;
+    const { slab, actor, timestampMs, type, contentType, scheduled } = this.shared;
     const data = new Uint8Array(slab, this.offset, this.length);
-    return { id: { counter, actor }, parentId, namespace, timestampMs, data, type, contentType, metadata };
+    const event = { id: { counter, actor }, parentId, namespace, timestampMs, data, type, contentType, metadata };
+    return scheduled === undefined ? event : Object.assign(event, scheduled);
   }
 
   /** The number of its next attempt. */
@@ -105,7 +109,7 @@ export class EventCopier {
   private used = 0;
   private shared: Shared | undefined;
 
-  copy(event: Event): OpenEvent {
+  copy(event: QueuedEvent): OpenEvent {
     const { byteLength } = event.data;
     if (this.used + byteLength > this.bytes.length) {
       this.slab = new ArrayBuffer(Math.max(SLAB_BYTES, byteLength));
@@ -115,7 +119,10 @@ export class EventCopier {
     const offset = this.used;
     this.bytes.set(event.data, offset);
     this.used += byteLength;
-    return new OpenEvent(event, this.sharedBy(event), offset);
+    const { deliverAt } = event;
+    if (deliverAt === undefined) return new OpenEvent(event, this.sharedBy(event), offset);
+    const { id, timestampMs } = event.original ?? event;
+    return new OpenEvent(event, { scheduled: { id, timestampMs, deliverAt }, ...this.sharedBy(event) }, offset);
   }
 
   private sharedBy({ id: { actor }, timestampMs, type, contentType }: Event): Shared {

@@ -28,6 +28,7 @@ const ABOUT = {
   parentId: 'parked-parent-id',
   namespace: 'parked-namespace',
   timestamp: 'parked-timestamp',
+  deliverAt: 'parked-deliver-at',
   attempts: 'parked-attempts',
   reason: 'parked-reason',
 } as const;
@@ -62,6 +63,7 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
     [ABOUT.reason, shortReason(reason)],
   ]);
   if (parentId !== undefined) about.set(ABOUT.parentId, formatEventId(parentId));
+  if (event.deliverAt !== undefined) about.set(ABOUT.deliverAt, new Date(event.deliverAt).toISOString());
   return packBody([
     {
       namespace: namespaceBelow(parkedNamespace(group), namespace),
@@ -80,6 +82,7 @@ export function parkedEventOf(copy: Event): ParkedEvent {
   const about = (name: keyof typeof ABOUT): string => copy.metadata?.get(ABOUT[name]) ?? '';
   const metadata = new Map([...(copy.metadata ?? [])].filter(([key]) => !KEYS.has(key)));
   const { data, type, contentType } = copy;
+  const deliverAt = Date.parse(about('deliverAt'));
   return {
     event: {
       id: parseEventId(about('id'), ABOUT.id),
@@ -90,6 +93,7 @@ export function parkedEventOf(copy: Event): ParkedEvent {
       type,
       contentType,
       metadata: metadata.size === 0 ? undefined : metadata,
+      ...(deliverAt > 0 && { deliverAt }),
     },
     attempts: Number(about('attempts')),
     reason: about('reason'),

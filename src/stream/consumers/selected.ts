@@ -4,43 +4,45 @@ import {
   batchesOf,
   compileStoredFilter,
   eventIn,
-  type Filter,
   type FilterTerms,
   openingStoredBatch,
   positionsOf,
   selectingEvents,
 } from '../../wire/index.js';
 import type { LogMatches } from '../ports.js';
+import { type GroupFilter, type QueuedEvent, withDueCopies } from '../schedule/due-copies.js';
 
 /** Compiles a consumer group's filter, optionally narrowed to one namespace. */
-export function groupFilter(terms: FilterTerms, only?: string): Filter {
+export function groupFilter(terms: FilterTerms, only?: string): GroupFilter {
   const filter = compileStoredFilter(terms);
-  if (only === undefined) return filter;
+  if (only === undefined) return withDueCopies(filter);
   const isWanted = filter.namespaces.matches(only);
   const matches = (name: string): boolean => isWanted && name === only;
-  return { ...filter, namespaces: { prefixes: [only + NAME_END], names: [only], matches } };
+  return withDueCopies({ ...filter, namespaces: { prefixes: [only + NAME_END], names: [only], matches } });
 }
 
 /** The events behind a counter that a filter selects, in order. */
-export function selected(found: LogMatches, filter: Filter, afterCounter: number): Work<Event[]> {
+export function selected(found: LogMatches, filter: GroupFilter, afterCounter: number): Work<Event[]> {
   return selectedAs((event) => event, found, filter, afterCounter);
 }
 
 /** The same, each as `keep` makes it. */
 export function* selectedAs<Kept>(
-  keep: (event: Event) => Kept,
+  keep: (event: QueuedEvent) => Kept,
   found: LogMatches,
-  filter: Filter,
+  filter: GroupFilter,
   afterCounter: number,
 ): Work<Kept[]> {
   if (found.kind !== 'records') return (yield* selectedOfEvents(found.events, filter, afterCounter)).map(keep);
   const kept: Kept[] = [];
+  let decoded = 0;
   for (const batch of found.records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))) {
     const body = yield* openingStoredBatch(batch);
     const selection = yield* selectingEvents(batch, filter, afterCounter, Number.POSITIVE_INFINITY, body);
     for (const position of positionsOf(selection, body.count)) {
-      kept.push(keep(eventIn(batch, body, position)));
-      if (kept.length % EVENTS_AT_ONCE === 0) yield;
+      const event = viewed(eventIn(batch, body, position), filter);
+      if (event !== undefined) kept.push(keep(event));
+      if (++decoded % EVENTS_AT_ONCE === 0) yield;
     }
   }
   return kept;
@@ -48,10 +50,17 @@ export function* selectedAs<Kept>(
 
 const EVENTS_AT_ONCE = 512;
 
-function* selectedOfEvents(events: readonly Event[], { condition }: Filter, afterCounter: number): Work<Event[]> {
+function viewed(stored: Event, { view }: GroupFilter): QueuedEvent | undefined {
+  return view === undefined ? stored : view(stored);
+}
+
+function* selectedOfEvents(events: readonly Event[], filter: GroupFilter, afterCounter: number): Work<Event[]> {
+  const { condition } = filter;
   const wanted: Event[] = [];
   for (const event of events) {
-    if (event.id.counter > afterCounter && (condition === undefined || (yield* condition(event)))) wanted.push(event);
+    const matches = event.id.counter > afterCounter && (condition === undefined || (yield* condition(event)));
+    const queued = matches ? viewed(event, filter) : undefined;
+    if (queued !== undefined) wanted.push(queued);
     if (condition !== undefined) yield;
   }
   return wanted;

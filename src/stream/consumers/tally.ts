@@ -2,7 +2,7 @@ import { FlotillaError, firstWhere } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn, joined, without } from '../../machine/stream/index.js';
 import type { Semaphore } from '../../raft-group/index.js';
-import type { Filter } from '../../wire/index.js';
+import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
 /** A set of events: those in some ranges of counters, and those from the cursor of their namespace to `end`. */
@@ -53,7 +53,7 @@ export interface CountedLog extends ScannedLog {
 /** Calls `onStep` for each read of a scan until it returns false. */
 export async function scanToCount(
   log: CountedLog,
-  filter: Filter,
+  filter: GroupFilter,
   range: CounterRange,
   onStep: (step: ScanStep) => boolean,
 ): Promise<void> {
@@ -83,14 +83,14 @@ const BUCKETS_MAX = 1024;
 /** Counts the matching events of a changing set. It keeps a subtotal per read, and rereads only those that changed. */
 export class Tally {
   private readonly log: CountedLog;
-  private readonly filter: Filter;
+  private readonly filter: GroupFilter;
   private set = new EventSet([], 0);
   /** Ascending and disjoint. */
   private buckets: Bucket[] = [];
   private running: Promise<unknown> = Promise.resolve();
   private queued: { set: EventSet; readonly result: Promise<Count> } | undefined;
 
-  constructor(log: CountedLog, filter: Filter) {
+  constructor(log: CountedLog, filter: GroupFilter) {
     this.log = log;
     this.filter = filter;
   }

@@ -17,6 +17,7 @@ const METADATA = 8;
 /** The most common content type takes no space. */
 const IS_JSON = 16;
 const JSON_TYPE = 'application/json';
+const DELIVER_AT = 32;
 
 /** The approximate size of an event's fixed fields. */
 const COPY_OVERHEAD_BYTES = 12;
@@ -47,10 +48,12 @@ export function writeEvent(sink: ByteSink, { header, body }: OpenBatch, position
   const contentType = body.contentTypeOf(position);
   const metadata = body.columns.metadata?.[position];
   const contentFlag = contentType === JSON_TYPE ? IS_JSON : CONTENT_TYPE;
+  const deliverAt = body.deliverAtOf(position, header.timestampMs);
+  const flags = (parent ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0);
   sink.varint(header.baseCounter + position);
   sink.varint(header.actor);
   sink.varint(header.timestampMs);
-  sink.varint((parent ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0) | (metadata ? METADATA : 0));
+  sink.varint(flags | (metadata ? METADATA : 0) | (deliverAt ? DELIVER_AT : 0));
   sink.prefixed(body.dataOf(position));
   if (parent) {
     sink.varint(parent.counter);
@@ -62,6 +65,7 @@ export function writeEvent(sink: ByteSink, { header, body }: OpenBatch, position
     sink.varint(metadata.length / 2);
     for (const text of metadata) writeKey(sink, keyOf(text));
   }
+  if (deliverAt) sink.varint(deliverAt);
 }
 
 /** Verifies and decodes a copy, which must contain the event with the counter `expected`. */
@@ -86,7 +90,8 @@ function readEvent(bytes: Buffer, source: ByteSource, namespace: string): Event 
   const metadata = flags & METADATA ? new Map<string, string>() : undefined;
   for (let pairs = metadata ? source.varint() : 0; pairs > 0; pairs--)
     metadata?.set(readText(bytes, source), readText(bytes, source));
-  return { id, parentId, namespace, timestampMs, data, type, contentType, metadata };
+  const event: Event = { id, parentId, namespace, timestampMs, data, type, contentType, metadata };
+  return flags & DELIVER_AT ? Object.assign(event, { deliverAt: source.varint() }) : event;
 }
 
 function readText(bytes: Buffer, source: ByteSource): string {

@@ -7,4 +7,5 @@ export { mergeRuns } from './merge.js';
 export { countNamespaces } from './namespace-counts.js';
 export { actorIn, copyOf, recordOf } from './point-lookup.js';
 export type { Span } from './posting.js';
+export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
 export { Search, type SearchOptions } from './search.js';

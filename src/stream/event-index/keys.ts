@@ -11,6 +11,9 @@ export const KEY_KINDS = {
   record: 1,
   /** One key per event that others name as their parent. */
   parent: 2,
+  /** Scheduled events, by delivery time and by counter. See schedule-keys.ts. */
+  dueTime: 3,
+  scheduledId: 4,
 } as const;
 
 type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];

@@ -11,8 +11,9 @@ import {
   type Span,
   writePosting,
 } from './posting.js';
-import { type CopyTarget, type KeyEntry, RecordKeys } from './record-keys.js';
+import { type CopyTarget, KeyEntry, RecordKeys } from './record-keys.js';
 import type { RunWriter } from './run-writer.js';
+import { scheduleKeysOf } from './schedule-keys.js';
 
 /** The offset of an entry, and the arrays that sort it. */
 const ENTRY_OVERHEAD_BYTES = 48;
@@ -58,6 +59,13 @@ export class MemoryTable implements IndexPart, KeyCursor {
         this.put(entry);
         if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
       }
+    }
+    for (const key of scheduleKeysOf(record)) {
+      // The key holds all the information, so the posting only names the record.
+      const entry = new KeyEntry(key, record.index);
+      entry.add(0, 0);
+      this.put(entry);
+      if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
     }
     this.tail = tailAfter(record);
     this.logBytes += record.bytes.byteLength;

@@ -1,5 +1,5 @@
 import { actorId, counter, finish, LIMITS, present, readUint64, viewOf, type Work } from '../../base/index.js';
-import type { Event, EventId } from '../../event/index.js';
+import { decodeSchedule, dueMsOf, type Event, type EventId, SCHEDULE_BYTES, type Schedule } from '../../event/index.js';
 import { BodyCursor, malformed } from './body-cursor.js';
 
 /**
@@ -21,6 +21,8 @@ import { BodyCursor, malformed } from './body-cursor.js';
  *     8  content types    likewise
  *     9  metadata         array, per event nil or [key, value, key, value …]; nil where there is none
  *
+ * If an event has a delivery time, an eleventh column follows: see src/event/schedule.ts.
+ *
  * Numbers inside a bin are little-endian. Metadata is sorted by key, by UTF-16 units. Every MessagePack value has its
  * shortest form, and nothing follows the array. So one batch has one encoding, and a digest of it is one of its events.
  */
@@ -39,6 +41,7 @@ interface Columns {
   readonly contentTypes: TextColumn | undefined;
   /** Per event its keys and values in turn. */
   readonly metadata: readonly (readonly string[] | undefined)[] | undefined;
+  readonly schedules: DataView | undefined;
 }
 
 /** Texts of which most are alike: the distinct ones, and which of them each event has. */
@@ -110,9 +113,22 @@ export class BodyReader {
     return metadata;
   }
 
+  /** The schedule as the producer specified it. */
+  scheduleOf(position: number): Schedule {
+    return decodeSchedule(this.encodedScheduleOf(position));
+  }
+
+  deliverAtOf(position: number, timestampMs: number): number | undefined {
+    return dueMsOf(this.encodedScheduleOf(position), timestampMs) || undefined;
+  }
+
+  private encodedScheduleOf(position: number): number {
+    return this.columns.schedules?.getFloat64(position * SCHEDULE_BYTES, true) ?? 0;
+  }
+
   /** The whole event: its id and time are not in the body. */
   eventAt(position: number, id: EventId, timestampMs: number): Event {
-    return {
+    const event: Event = {
       id,
       parentId: this.parentOf(position),
       namespace: this.namespaceOf(position),
@@ -122,6 +138,8 @@ export class BodyReader {
       contentType: this.contentTypeOf(position),
       metadata: this.metadataOf(position),
     };
+    const deliverAt = this.columns.schedules && this.deliverAtOf(position, timestampMs);
+    return deliverAt === undefined ? event : Object.assign(event, { deliverAt });
   }
 }
 
@@ -144,7 +162,8 @@ export function openBody(body: Uint8Array): BodyReader {
 /** {@link openBody}, with places to interrupt it. */
 export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const cursor = new BodyCursor(body);
-  if (cursor.array('it', BODY_COLUMNS) !== BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
+  const columns = cursor.array('it', BODY_COLUMNS + 1);
+  if (columns < BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
   const version = cursor.number('version');
   if (version !== BODY_VERSION)
     throw malformed(`it has version ${version}, but only version ${BODY_VERSION} is supported`);
@@ -160,8 +179,9 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const types = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'types');
   const contentTypes = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'content types');
   const metadata = cursor.skipNil() ? undefined : yield* readMetadata(cursor, count);
+  const schedules = columns > BODY_COLUMNS ? readSchedules(cursor, count) : undefined;
   cursor.end();
-  return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata });
+  return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata, schedules });
 }
 
 /** The first `limit` distinct namespaces of a checked body. The rest of the body is not decoded. */
@@ -181,7 +201,7 @@ export function isNameless(body: Uint8Array): boolean {
 
 function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   const cursor = new BodyCursor(body);
-  cursor.array('it', BODY_COLUMNS);
+  cursor.array('it', BODY_COLUMNS + 1);
   cursor.number('version');
   cursor.number('count');
   return cursor;
@@ -244,6 +264,16 @@ function readLengths(cursor: BodyCursor, count: number): Columns['lengths'] {
     offsets[at + 1] = offset;
   }
   return offsets;
+}
+
+function readSchedules(cursor: BodyCursor, count: number): DataView {
+  const view = viewOf(readColumn(cursor, count, SCHEDULE_BYTES, 'delivery times'));
+  for (let event = 0; event < count; event++) {
+    const value = view.getFloat64(event * SCHEDULE_BYTES, true);
+    if (!Number.isSafeInteger(value) || Object.is(value, -0))
+      throw malformed(`the delivery time of event ${event} is not a whole number`);
+  }
+  return view;
 }
 
 function readParents(cursor: BodyCursor, count: number): DataView {

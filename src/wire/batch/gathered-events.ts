@@ -77,6 +77,11 @@ export function packGathered(events: readonly Event[]): Buffer {
   return bytes;
 }
 
+/** The body within the result of {@link packGathered}. */
+export function gatheredBodyOf(bytes: Uint8Array): Uint8Array {
+  return bytes.subarray(-viewOf(bytes).getUint32(20, true));
+}
+
 /** Events that were packed together, each read at its place when it is asked for. Positions count from 0. */
 export class GatheredEvents {
   /** As they were packed. */

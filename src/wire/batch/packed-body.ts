@@ -4,9 +4,12 @@ import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64
 import {
   checkAttributes,
   checkDataSize,
+  checkSchedule,
   type EventLimits,
+  encodeSchedule,
   type NewEvent,
   namespaceProblem,
+  SCHEDULE_BYTES,
 } from '../../event/index.js';
 import {
   BODY_COLUMNS,
@@ -41,6 +44,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const lengths = new Uint32Array(count);
   let dataBytes = 0;
   let plain = true;
+  let isScheduled = false;
   let position = 0;
   for (const event of events) {
     namespaces.add(event.namespace);
@@ -48,11 +52,12 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
     lengths[position++] = byteLength;
     dataBytes += byteLength;
     plain &&= event.parentId === undefined && !event.type && !event.contentType && event.metadata === undefined;
+    isScheduled ||= encodeSchedule(event) !== 0;
   }
 
   const front = packElements([BODY_VERSION, count, namespaces.distinct, namespaces.index(), lengthsColumn(lengths)]);
   const dataHeader = binaryHeader(dataBytes);
-  const back = plain
+  const optional = plain
     ? NO_OPTIONAL_COLUMNS
     : packElements([
         parentsColumn(events),
@@ -60,10 +65,11 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
         textsColumn(events, (event) => event.contentType),
         metadataColumn(events),
       ]);
+  const back = isScheduled ? Buffer.concat([optional, ...schedulesColumn(events)]) : optional;
 
   const bodyBytes = 1 + front.byteLength + dataHeader.byteLength + dataBytes + back.byteLength;
   const body = Buffer.allocUnsafe(before + bodyBytes);
-  body[before] = FIXED_ARRAY | BODY_COLUMNS;
+  body[before] = FIXED_ARRAY | (isScheduled ? BODY_COLUMNS + 1 : BODY_COLUMNS);
   body.set(front, before + 1);
   let offset = before + 1 + front.byteLength;
   body.set(dataHeader, offset);
@@ -76,6 +82,14 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   }
   body.set(back, offset);
   return body;
+}
+
+/** Copies a body that has delivery times, without them. */
+export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBody {
+  const columnBytes = count * SCHEDULE_BYTES;
+  const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).byteLength));
+  body[0] = FIXED_ARRAY | BODY_COLUMNS;
+  return { body, count, checksum: crc32(body) };
 }
 
 const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
@@ -157,6 +171,12 @@ function parentsColumn(events: readonly NewEvent[]): Uint8Array | null {
   return column;
 }
 
+function schedulesColumn(events: readonly NewEvent[]): [header: Uint8Array, values: Uint8Array] {
+  const values = Buffer.allocUnsafe(events.length * SCHEDULE_BYTES);
+  for (const [at, event] of events.entries()) values.writeDoubleLE(encodeSchedule(event), at * SCHEDULE_BYTES);
+  return [binaryHeader(values.byteLength), values];
+}
+
 function textsColumn(events: readonly NewEvent[], textOf: (event: NewEvent) => string | undefined): unknown[] | null {
   if (events.every((event) => !textOf(event))) return null;
   const texts = new DistinctTexts(events.length);
@@ -204,13 +224,14 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   const reader = yield* openingBody(body);
   if (reader.count !== count)
     throw invalidArgument(`packed.count: it is ${count}, but the body has ${reader.count} events`);
-  const { namespaces, types, contentTypes, parents, metadata } = reader.columns;
+  const { namespaces, types, contentTypes, parents, metadata, schedules } = reader.columns;
   yield* checkTexts(namespaces, count, 'namespaces');
   yield* checkNamespaces(reader);
   checkData(reader, limits);
   if (types !== undefined) yield* checkOptionalTexts(types, count, 'types');
   if (contentTypes !== undefined) yield* checkOptionalTexts(contentTypes, count, 'content types');
   if (parents !== undefined) checkParents(reader);
+  if (schedules !== undefined) yield* checkSchedules(reader);
   if (metadata !== undefined) yield* checkMetadata(metadata);
   if (types !== undefined || contentTypes !== undefined || metadata !== undefined) yield* checkEachAttributes(reader);
 }
@@ -268,6 +289,17 @@ function* checkOptionalTexts(column: TextColumn, count: number, what: string): W
 function checkParents(reader: BodyReader): void {
   for (let position = 0; position < reader.count; position++) if (reader.parentOf(position) !== undefined) return;
   throw malformed('the column of parents is present but empty');
+}
+
+function* checkSchedules(reader: BodyReader): Work<void> {
+  let isEmpty = true;
+  for (let position = 0; position < reader.count; position++) {
+    if (endsStep(position)) yield;
+    const schedule = reader.scheduleOf(position);
+    checkSchedule(schedule, `events[${position}]`);
+    isEmpty &&= encodeSchedule(schedule) === 0;
+  }
+  if (isEmpty) throw malformed('the column of delivery times is present but empty');
 }
 
 function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): Work<void> {

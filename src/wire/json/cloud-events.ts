@@ -1,9 +1,10 @@
 import { invalidArgument } from '../../base/index.js';
-import { excerpt, type NewEvent, parseEventId } from '../../event/index.js';
+import { excerpt, type NewEvent, parseEventId, type Schedule } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';
 import { valueText } from './json-keys.js';
+import { scheduleFrom } from './schedule-input.js';
 
 /**
  * CloudEvents 1.0 (https://github.com/cloudevents/spec), in their JSON format and in the binary mode of HTTP.
@@ -143,7 +144,19 @@ function eventOf(
     parentId: parentId === undefined ? undefined : parseEventId(parentId, place('parentid')),
     metadata,
     data,
+    ...scheduleOf(attributes, place),
   };
+}
+
+/** These extensions also stay in the metadata, so that readers get them back as they were written. */
+function scheduleOf(attributes: ReadonlyMap<string, string>, place: (attribute: string) => string): Schedule {
+  const [time, delay] = [attributes.get('flotilladeliverat'), attributes.get('flotilladelayms')];
+  if (time === undefined && delay === undefined) return {};
+  return scheduleFrom(
+    time,
+    delay && scalarOf(delay),
+    place(time === undefined ? 'flotilladelayms' : 'flotilladeliverat'),
+  );
 }
 
 /** The source of a stream's events; no other stream has it. */

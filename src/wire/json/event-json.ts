@@ -11,6 +11,7 @@ import {
 } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { repeatedKey, valueText } from './json-keys.js';
+import { scheduleFrom } from './schedule-input.js';
 
 /**
  * An event's JSON form, with keys in this order. Data that is not UTF-8, or has tens of thousands of control
@@ -22,6 +23,8 @@ export interface EventJson {
   readonly namespace: string;
   /** ISO 8601 with milliseconds, UTC. */
   readonly timestamp: string;
+  /** The delivery time of a scheduled event, in the same format. */
+  readonly deliverAt?: string;
   readonly type?: string;
   readonly contentType?: string;
   readonly metadata?: Readonly<Record<string, string>>;
@@ -47,6 +50,7 @@ function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
     ...(event.parentId === undefined ? {} : { parentId: formatEventId(event.parentId) }),
     namespace: event.namespace,
     timestamp: new Date(event.timestampMs).toISOString(),
+    ...(event.deliverAt === undefined ? {} : { deliverAt: new Date(event.deliverAt).toISOString() }),
     ...(event.type === undefined ? {} : { type: event.type }),
     ...(event.contentType === undefined ? {} : { contentType: event.contentType }),
     // fromEntries makes even of "__proto__" a key like any other.
@@ -79,7 +83,19 @@ function swellsInJson(bytes: Uint8Array): boolean {
 }
 
 /** Every key of an export; an event's id and time are given anew. */
-const KEYS = ['id', 'parentId', 'namespace', 'timestamp', 'type', 'contentType', 'metadata', 'data', 'dataBase64'];
+const KEYS = [
+  'id',
+  'parentId',
+  'namespace',
+  'timestamp',
+  'type',
+  'contentType',
+  'metadata',
+  'data',
+  'dataBase64',
+  'deliverAt',
+  'delayMs',
+];
 
 /**
  * Reads one line of JSON as an event to append; still to be checked by `checkNewEvent`. A line without a namespace
@@ -143,7 +159,7 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
   }
   const namespace = textOf(record, 'namespace', field) ?? defaultNamespace;
   if (namespace === undefined) throw invalidArgument(`${field}.namespace: is missing`);
-  return {
+  const event: NewEvent = {
     namespace,
     parentId: idOf(record, 'parentId', field),
     type: textOf(record, 'type', field),
@@ -151,6 +167,11 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
     metadata: metadataOf(record, field),
     data: dataOf(record, field),
   };
+  if (!record.has('deliverAt') && !record.has('delayMs')) return event;
+  return Object.assign(
+    event,
+    scheduleFrom(record.get('deliverAt') ?? undefined, record.get('delayMs') ?? undefined, field),
+  );
 }
 
 /** The keys and values of an object, each key there once. Throws INVALID_ARGUMENT. */

@@ -21,6 +21,8 @@ export function newEventFromProto(message: proto.NewEvent, field: string): NewEv
     data: message.data,
     parentId: message.parentId === '' ? undefined : parseEventId(message.parentId, `${field}.parent_id`),
     ...attributesOf(message),
+    ...(message.deliverAtMs !== 0 && { deliverAt: message.deliverAtMs }),
+    ...(message.delayMs !== 0 && { delayMs: message.delayMs }),
   };
 }
 
@@ -35,6 +37,7 @@ export function eventToProto(event: Event | NonDurableEvent): proto.Event {
     type: event.type ?? '',
     contentType: event.contentType ?? '',
     metadata: new Map(event.metadata),
+    deliverAtMs: event.deliverAt ?? 0,
   };
 }
 
@@ -54,6 +57,7 @@ export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
     timestampMs: message.timestampMs,
     data: message.data,
     ...attributesOf(message),
+    ...(message.deliverAtMs !== 0 && { deliverAt: message.deliverAtMs }),
   };
 }
 

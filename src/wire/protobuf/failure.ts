@@ -1,6 +1,9 @@
 import { FlotillaError, isErrorCode } from '../../base/index.js';
 import type * as proto from './proto.js';
 
+/** How the 0.1.0 releases reject a batch with delivery times. */
+const UNKNOWN_COLUMN = 'packed.body: not a batch body: it has 11 elements';
+
 /** Why one thing of many on a stream has failed. */
 export function failureToProto({ code, message, leader = '', retryAfterMs = 0 }: FlotillaError): proto.Failure {
   return { code, message, leader, retryAfterMs };
@@ -8,6 +11,8 @@ export function failureToProto({ code, message, leader = '', retryAfterMs = 0 }:
 
 /** The inverse of {@link failureToProto}. A code that this version doesn't know says nothing certain. */
 export function failureFromProto({ code, message, leader, retryAfterMs }: proto.Failure): FlotillaError {
+  if (message === UNKNOWN_COLUMN)
+    return new FlotillaError('UPGRADE_NEEDED', 'a node does not support scheduled delivery; upgrade to 0.2.0 or later');
   const known = isErrorCode(code) ? code : 'OUTCOME_UNKNOWN';
   return new FlotillaError(known, message, {
     leader: leader || undefined,

@@ -13,6 +13,7 @@ export * from '../gen/flotilla/v1/group_service.js';
 export * from '../gen/flotilla/v1/multiplex_service.js';
 export * from '../gen/flotilla/v1/namespace_service.js';
 export * from '../gen/flotilla/v1/peer_service.js';
+export * from '../gen/flotilla/v1/schedule_service.js';
 export * from '../gen/flotilla/v1/stream_service.js';
 export * from '../gen/flotilla/v1/trace_service.js';
 export * from '../gen/flotilla/v1/webhook_service.js';

@@ -9,6 +9,7 @@ import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 const GROUP: proto.Group = {
+  paused: false,
   name: 'billing',
   settings: {
     filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
@@ -39,6 +40,7 @@ const EVENT: proto.Event = {
   parentId: '',
   namespace: '/orders/1',
   timestampMs: 1,
+  deliverAtMs: 0,
   data: Buffer.from('20'),
   type: '',
   contentType: '',
@@ -58,13 +60,15 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
     drainMember: unused,
     balanceStreams: unused,
     getStatus: unused,
-    listMembers: async () => ({ members: members().map((address) => ({ actorId: 1, address })) }),
+    listMembers: async () => ({ members: members().map((address) => ({ actorId: 1, address })), highestVersion: 0 }),
   });
   server.add(proto.GroupServiceDefinition, {
     createGroup: async () => ({ group: GROUP }),
     getGroup: unused,
     listGroups: unused,
     resetGroup: unused,
+    pauseGroup: unused,
+    resumeGroup: unused,
     deleteGroup: unused,
     setGroup: unused,
     listParked: unused,

@@ -12,7 +12,7 @@ import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
 /** What each call takes: a new one needs a line here. `nodes`: no API key is enough. `any`: every one is. */
-const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
+const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or manage'>> = {
   'AccessService/ChangePassword': 'any',
   'AccessService/CreateApiKey': 'admin',
   'AccessService/CreateToken': 'any',
@@ -52,8 +52,10 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
   'GroupService/GetGroup': 'read',
   'GroupService/ListGroups': 'read',
   'GroupService/ListParked': 'read',
+  'GroupService/PauseGroup': 'manage',
   'GroupService/ReplayParked': 'manage',
   'GroupService/ResetGroup': 'manage',
+  'GroupService/ResumeGroup': 'manage',
   'GroupService/SetGroup': 'manage',
   // The calls that it carries are authorized one by one: see multiplexed-reads.test.ts.
   'MultiplexService/Multiplex': 'any',
@@ -64,6 +66,8 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any'>> = {
   'PeerService/Introduce': 'nodes',
   'PeerService/Join': 'nodes',
   'PeerService/Relay': 'nodes',
+  'ScheduleService/CancelScheduled': 'append or manage',
+  'ScheduleService/ListScheduled': 'read',
   'StreamService/CreateStream': 'manage',
   'StreamService/DeleteStream': 'manage',
   'StreamService/GetStream': 'read',
@@ -101,10 +105,14 @@ const NARROWED = new Set([
   'GroupService/GetGroup',
   'GroupService/ListGroups',
   'GroupService/ListParked',
+  'GroupService/PauseGroup',
   'GroupService/ReplayParked',
   'GroupService/ResetGroup',
+  'GroupService/ResumeGroup',
   'GroupService/SetGroup',
   'NamespaceService/ListNamespaces',
+  'ScheduleService/CancelScheduled',
+  'ScheduleService/ListScheduled',
   'TraceService/Trace',
 ]);
 
@@ -205,7 +213,9 @@ test('every call lets in who may make it, and nobody else', async (context) => {
   };
   for (const action of ACTIONS_AND_ROLES)
     await context.test(`with ${action}, by an API key and by a token`, async () => {
-      const denied = deniedWhere((needed) => needed !== 'any' && !(roles[action] ?? [action]).includes(needed));
+      const denied = deniedWhere(
+        (needed) => needed !== 'any' && !(roles[action] ?? [action]).some((each) => needed.includes(each)),
+      );
       assert.deepEqual(await refusalsTo(await keyWith(action, { actions: [action] })), denied);
       const narrowed = [{ actions: [action], streams: [], namespaces: [] }];
       assert.deepEqual(await refusalsTo(await tokenOf(everything, { permissions: narrowed })), denied);

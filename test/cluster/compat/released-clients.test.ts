@@ -41,6 +41,26 @@ for (const release of releases()) {
         assert.deepEqual([second.eventId.counter - first.eventId.counter, producer.lastSequence], [1, 2]);
       }
       assert.equal((await client.openProducer('importer')).lastSequence, 2);
+
+      // A whole batch, and scattered events that the node packs anew.
+      const later = Array.from({ length: 200 }, (_, at) => ({
+        namespace: `/later/${at % 50}`,
+        data: `${at}`,
+        delayMs: 20,
+      }));
+      await cluster.client().append(later);
+      for (const options of [{}, { backwards: true }, { glob: '/later/7' }, { glob: '/later/1*' }, { last: 100 }]) {
+        const expected = (await toArray(cluster.client().read(options))).map((event) => event.toJSON());
+        assert.deepEqual(
+          (await toArray(client.read(options))).map((event) => event.toJSON()),
+          expected.map(({ deliverAt: _, ...event }) => event),
+        );
+      }
+      if (release !== 'ad8c9e0') return;
+      const delivered: string[] = [];
+      for await (const { event } of client.group('later', { glob: '/later/7' }))
+        if (delivered.push(event.text()) === 4) break;
+      assert.deepEqual(delivered, ['7', '57', '107', '157']);
     }),
   );
 

@@ -13,6 +13,7 @@ import { ROOT } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 import { relayEveryCall } from './cluster-calls.js';
 import { releaseBuild, releasedClient } from './release-build.js';
+import { toArray } from './to-array.js';
 
 const RELEASE = 'ad8c9e0';
 const RELEASE_VERSION = 1;
@@ -39,6 +40,20 @@ function pinnedClient({ address }: ClusterNode, stream: string): FlotillaClient 
   // No option keeps a client from switching to another member, which would bypass the relay.
   Object.assign(Reflect.get(client, 'context').hosts, { learn: () => undefined, prefer: () => undefined });
   return client;
+}
+
+/** Neither an old nor a new node may accept what an old leader would ignore. */
+async function rejectsNewDeliveryOptions(client: FlotillaClient): Promise<void> {
+  const url = 'http://127.0.0.1:1/';
+  const calls = [
+    client.produce({ namespace: '/later', delayMs: 60_000 }),
+    toArray(client.scheduled()),
+    client.cancelScheduled('1.1'),
+    client.group('new').pause(),
+    client.webhook('new').create({ url, glob: '/none', uniqueIds: true }),
+    client.webhook('new').set({ headers: { 'x-tenant': '7' } }),
+  ];
+  await Promise.all(calls.map((call) => assert.rejects(call, { code: 'UPGRADE_NEEDED' })));
 }
 
 test(
@@ -69,6 +84,11 @@ test(
     try {
       await progress();
       await restart(first, ROOT);
+      await Promise.all(
+        [first, second].map(({ address }) =>
+          rejectsNewDeliveryOptions(cluster.client({ hosts: address, followLeader: false })),
+        ),
+      );
       const directions = [
         { caller: first, leader: second, bystander: third },
         { caller: second, leader: first, bystander: third },

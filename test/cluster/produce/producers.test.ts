@@ -6,6 +6,7 @@ import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { outputOf } from '../../support/docs.js';
 import { AnswerDropper } from '../../support/faults/answer-dropper.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { newEvent } from '../../support/processes/cluster-node.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
@@ -117,9 +118,7 @@ test(
   withReadyCluster({}, async (cluster) => {
     const [client, opened] = [cluster.node(1).connect(), await openAtLeader(cluster)];
     const append = async (producer: Partial<Stamp>, data = 'x'): Promise<string> => {
-      const events = [
-        { namespace: '/n', data: Buffer.from(data), parentId: '', type: '', contentType: '', metadata: new Map() },
-      ];
+      const events = [newEvent({ namespace: '/n', data: Buffer.from(data) })];
       const stamp = { ...opened, sequence: 1, firstSentMsAgo: 0, bornAfter: 0, ...producer };
       const { receipt } = await client.unary('append', {
         stream: '',

@@ -106,7 +106,10 @@ export class FakeNode {
       balanceStreams: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no other members')),
       listMembers: async () => {
         this.onListMembers();
-        return { members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })) };
+        return {
+          members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
+          highestVersion: 0,
+        };
       },
       getStatus: () =>
         Promise.resolve({

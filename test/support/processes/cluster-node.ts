@@ -295,7 +295,7 @@ export async function readThrough(
 }
 
 export function newEvent(event: Partial<proto.NewEvent> & { readonly namespace: string }): proto.NewEvent {
-  return { parentId: '', data: new Uint8Array(0), type: '', contentType: '', metadata: new Map(), ...event };
+  return { ...proto.NewEvent.decode(new Uint8Array(0)), ...event };
 }
 
 /** Appends through one connection, and returns the receipt. */

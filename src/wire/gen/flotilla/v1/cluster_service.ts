@@ -20,6 +20,7 @@ export interface ListMembersRequest {
 
 export interface ListMembersResponse {
   members: MemberAddress[];
+  highestVersion: number;
 }
 
 export interface MemberAddress {
@@ -142,13 +143,16 @@ export const ListMembersRequest: MessageFns<ListMembersRequest> = {
 };
 
 function createBaseListMembersResponse(): ListMembersResponse {
-  return { members: [] };
+  return { members: [], highestVersion: 0 };
 }
 
 export const ListMembersResponse: MessageFns<ListMembersResponse> = {
   encode(message: ListMembersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.members) {
       MemberAddress.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.highestVersion !== 0) {
+      writer.uint32(16).uint32(message.highestVersion);
     }
     return writer;
   },
@@ -172,6 +176,14 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
             }
 
             message.members.push(MemberAddress.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.highestVersion = reader.uint32();
             continue;
           }
         }

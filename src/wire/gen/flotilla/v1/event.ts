@@ -14,6 +14,8 @@ export interface NewEvent {
   type: string;
   contentType: string;
   metadata: Map<string, string>;
+  deliverAtMs: number;
+  delayMs: number;
 }
 
 export interface NewEvent_MetadataEntry {
@@ -30,6 +32,7 @@ export interface Event {
   type: string;
   contentType: string;
   metadata: Map<string, string>;
+  deliverAtMs: number;
 }
 
 export interface Event_MetadataEntry {
@@ -70,7 +73,16 @@ export interface Receipt {
 }
 
 function createBaseNewEvent(): NewEvent {
-  return { namespace: "", parentId: "", data: new Uint8Array(0), type: "", contentType: "", metadata: new Map() };
+  return {
+    namespace: "",
+    parentId: "",
+    data: new Uint8Array(0),
+    type: "",
+    contentType: "",
+    metadata: new Map(),
+    deliverAtMs: 0,
+    delayMs: 0,
+  };
 }
 
 export const NewEvent: MessageFns<NewEvent> = {
@@ -93,6 +105,12 @@ export const NewEvent: MessageFns<NewEvent> = {
     message.metadata.forEach((value, key) => {
       NewEvent_MetadataEntry.encode({ key: key as any, value }, writer.uint32(50).fork()).join();
     });
+    if (message.deliverAtMs !== 0) {
+      writer.uint32(56).int64(message.deliverAtMs);
+    }
+    if (message.delayMs !== 0) {
+      writer.uint32(64).int64(message.delayMs);
+    }
     return writer;
   },
 
@@ -158,6 +176,22 @@ export const NewEvent: MessageFns<NewEvent> = {
             if (entry6.value !== undefined) {
               message.metadata.set(entry6.key, entry6.value);
             }
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.deliverAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.delayMs = longToNumber(reader.int64());
             continue;
           }
         }
@@ -240,6 +274,7 @@ function createBaseEvent(): Event {
     type: "",
     contentType: "",
     metadata: new Map(),
+    deliverAtMs: 0,
   };
 }
 
@@ -269,6 +304,9 @@ export const Event: MessageFns<Event> = {
     message.metadata.forEach((value, key) => {
       Event_MetadataEntry.encode({ key: key as any, value }, writer.uint32(66).fork()).join();
     });
+    if (message.deliverAtMs !== 0) {
+      writer.uint32(72).int64(message.deliverAtMs);
+    }
     return writer;
   },
 
@@ -350,6 +388,14 @@ export const Event: MessageFns<Event> = {
             if (entry8.value !== undefined) {
               message.metadata.set(entry8.key, entry8.value);
             }
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.deliverAtMs = longToNumber(reader.int64());
             continue;
           }
         }

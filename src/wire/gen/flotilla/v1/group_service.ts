@@ -84,6 +84,24 @@ export interface ResetGroupResponse {
   group: Group | undefined;
 }
 
+export interface PauseGroupRequest {
+  stream: string;
+  name: string;
+}
+
+export interface PauseGroupResponse {
+  group: Group | undefined;
+}
+
+export interface ResumeGroupRequest {
+  stream: string;
+  name: string;
+}
+
+export interface ResumeGroupResponse {
+  group: Group | undefined;
+}
+
 export interface DeleteGroupRequest {
   stream: string;
   name: string;
@@ -107,6 +125,7 @@ export interface Group {
   backlogAgeMs: number;
   backlogComplete: boolean;
   backlogCountedThrough: number;
+  paused: boolean;
 }
 
 export interface GroupMember {
@@ -996,6 +1015,212 @@ export const ResetGroupResponse: MessageFns<ResetGroupResponse> = {
   },
 };
 
+function createBasePauseGroupRequest(): PauseGroupRequest {
+  return { stream: "", name: "" };
+}
+
+export const PauseGroupRequest: MessageFns<PauseGroupRequest> = {
+  encode(message: PauseGroupRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PauseGroupRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePauseGroupRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePauseGroupResponse(): PauseGroupResponse {
+  return { group: undefined };
+}
+
+export const PauseGroupResponse: MessageFns<PauseGroupResponse> = {
+  encode(message: PauseGroupResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== undefined) {
+      Group.encode(message.group, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PauseGroupResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePauseGroupResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.group = Group.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseResumeGroupRequest(): ResumeGroupRequest {
+  return { stream: "", name: "" };
+}
+
+export const ResumeGroupRequest: MessageFns<ResumeGroupRequest> = {
+  encode(message: ResumeGroupRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ResumeGroupRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResumeGroupRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseResumeGroupResponse(): ResumeGroupResponse {
+  return { group: undefined };
+}
+
+export const ResumeGroupResponse: MessageFns<ResumeGroupResponse> = {
+  encode(message: ResumeGroupResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== undefined) {
+      Group.encode(message.group, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ResumeGroupResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResumeGroupResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.group = Group.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseDeleteGroupRequest(): DeleteGroupRequest {
   return { stream: "", name: "" };
 }
@@ -1104,6 +1329,7 @@ function createBaseGroup(): Group {
     backlogAgeMs: 0,
     backlogComplete: false,
     backlogCountedThrough: 0,
+    paused: false,
   };
 }
 
@@ -1150,6 +1376,9 @@ export const Group: MessageFns<Group> = {
     }
     if (message.backlogCountedThrough !== 0) {
       writer.uint32(112).int64(message.backlogCountedThrough);
+    }
+    if (message.paused !== false) {
+      writer.uint32(120).bool(message.paused);
     }
     return writer;
   },
@@ -1277,6 +1506,14 @@ export const Group: MessageFns<Group> = {
             }
 
             message.backlogCountedThrough = longToNumber(reader.int64());
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.paused = reader.bool();
             continue;
           }
         }
@@ -2772,6 +3009,22 @@ export const GroupServiceDefinition = {
       requestType: ResetGroupRequest as typeof ResetGroupRequest,
       requestStream: false,
       responseType: ResetGroupResponse as typeof ResetGroupResponse,
+      responseStream: false,
+      options: {},
+    },
+    pauseGroup: {
+      name: "PauseGroup",
+      requestType: PauseGroupRequest as typeof PauseGroupRequest,
+      requestStream: false,
+      responseType: PauseGroupResponse as typeof PauseGroupResponse,
+      responseStream: false,
+      options: {},
+    },
+    resumeGroup: {
+      name: "ResumeGroup",
+      requestType: ResumeGroupRequest as typeof ResumeGroupRequest,
+      requestStream: false,
+      responseType: ResumeGroupResponse as typeof ResumeGroupResponse,
       responseStream: false,
       options: {},
     },

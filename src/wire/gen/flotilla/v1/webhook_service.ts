@@ -21,6 +21,12 @@ export enum Undeliverable {
   PAUSE = 2,
 }
 
+export enum WebhookIds {
+  UNSPECIFIED = 0,
+  EVENT = 1,
+  UNIQUE = 2,
+}
+
 export interface WebhookSettings {
   url: string;
   filter: Filter | undefined;
@@ -33,6 +39,17 @@ export interface WebhookSettings {
   onUndeliverable: Undeliverable;
   maxRedirects: number;
   maxPerMinute: number;
+  headers: WebhookHeaders | undefined;
+  ids: WebhookIds;
+}
+
+export interface WebhookHeaders {
+  values: Map<string, string>;
+}
+
+export interface WebhookHeaders_ValuesEntry {
+  key: string;
+  value: string;
 }
 
 export interface Webhook {
@@ -40,6 +57,7 @@ export interface Webhook {
   settings: WebhookSettings | undefined;
   pausedFor: string;
   group: Group | undefined;
+  headerNames: string[];
 }
 
 export interface CreateWebhookRequest {
@@ -162,6 +180,8 @@ function createBaseWebhookSettings(): WebhookSettings {
     onUndeliverable: 0,
     maxRedirects: 0,
     maxPerMinute: 0,
+    headers: undefined,
+    ids: 0,
   };
 }
 
@@ -199,6 +219,12 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
     }
     if (message.maxPerMinute !== 0) {
       writer.uint32(88).int32(message.maxPerMinute);
+    }
+    if (message.headers !== undefined) {
+      WebhookHeaders.encode(message.headers, writer.uint32(98).fork()).join();
+    }
+    if (message.ids !== 0) {
+      writer.uint32(104).int32(message.ids);
     }
     return writer;
   },
@@ -304,6 +330,128 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
             message.maxPerMinute = reader.int32();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.headers = WebhookHeaders.decode(reader, reader.uint32());
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.ids = reader.int32() as any;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWebhookHeaders(): WebhookHeaders {
+  return { values: new Map() };
+}
+
+export const WebhookHeaders: MessageFns<WebhookHeaders> = {
+  encode(message: WebhookHeaders, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    message.values.forEach((value, key) => {
+      WebhookHeaders_ValuesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WebhookHeaders {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWebhookHeaders();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = WebhookHeaders_ValuesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.values.set(entry1.key, entry1.value);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWebhookHeaders_ValuesEntry(): WebhookHeaders_ValuesEntry {
+  return { key: "", value: "" };
+}
+
+export const WebhookHeaders_ValuesEntry: MessageFns<WebhookHeaders_ValuesEntry> = {
+  encode(message: WebhookHeaders_ValuesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WebhookHeaders_ValuesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWebhookHeaders_ValuesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -318,7 +466,7 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
 };
 
 function createBaseWebhook(): Webhook {
-  return { name: "", settings: undefined, pausedFor: "", group: undefined };
+  return { name: "", settings: undefined, pausedFor: "", group: undefined, headerNames: [] };
 }
 
 export const Webhook: MessageFns<Webhook> = {
@@ -334,6 +482,9 @@ export const Webhook: MessageFns<Webhook> = {
     }
     if (message.group !== undefined) {
       Group.encode(message.group, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.headerNames) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -381,6 +532,14 @@ export const Webhook: MessageFns<Webhook> = {
             }
 
             message.group = Group.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.headerNames.push(reader.string());
             continue;
           }
         }

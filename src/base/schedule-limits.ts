@@ -1,0 +1,21 @@
+/** Limits of scheduled delivery. They are part of `LIMITS`. */
+export const SCHEDULE_LIMITS = {
+  /** The longest delay: 100 years. */
+  delayMsMax: 36_525 * 24 * 60 * 60 * 1000,
+  /** The index keys that one release or one page of a listing examines. */
+  scheduleKeys: 2048,
+  /** The index keys that retention examines at a time. */
+  scheduleCountedKeys: 32_768,
+  /** A release or a page ends with the event that reaches this size. */
+  scheduleBytes: 512 * 1024,
+  /** Events that become due within this interval share a log record. */
+  scheduleIntervalMs: 20,
+  /** A listing that finds no match for this long returns an empty page. */
+  scheduleSearchMs: 300,
+  /** The pause after a failed release. */
+  scheduleRetryMs: 500,
+  /** A leader with pending events reads the clock at least this often, in case it was set forward. */
+  scheduleClockMs: 5000,
+  /** How long a batch with delivery times waits for a new cluster to activate its version. */
+  scheduleActivationMs: 2000,
+} as const;

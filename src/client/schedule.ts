@@ -1,0 +1,48 @@
+import { LIMITS } from '../base/index.js';
+import { parseEventId } from '../event/index.js';
+import { eventFromProto, proto } from '../wire/index.js';
+import { checkText } from './arguments.js';
+import { askInTurn } from './connection/ask-in-turn.js';
+import type { ClientContext } from './connection/attempts.js';
+import { type CallOptions, signalOf } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
+import { countOf } from './read/bounds.js';
+import { type Event, plainEvent } from './read/event.js';
+import { filterOf } from './read/filter-options.js';
+
+const SCHEDULE = proto.ScheduleServiceDefinition;
+const FEATURE = 'scheduled delivery';
+
+/** Selects scheduled events. By default, all are selected. */
+export interface ScheduledOptions extends CallOptions {
+  /** One or more namespace globs. */
+  readonly glob?: string | readonly string[] | undefined;
+  /** The maximum number of events. Omit it or use 0 for no limit. */
+  readonly limit?: number | undefined;
+}
+
+const checkScheduledOptions = optionsCheck<ScheduledOptions>({ glob: 'any', limit: 'any', signal: 'signal' });
+
+export async function* scheduledEvents(
+  context: ClientContext,
+  options: ScheduledOptions,
+): AsyncGenerator<Event, void, undefined> {
+  const asking = { isRead: true, feature: FEATURE, signal: signalOf(options, checkScheduledOptions) };
+  const { globs } = filterOf({ glob: options.glob });
+  let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
+  let after = '';
+  do {
+    const request = { stream: context.stream, globs, limit: Math.min(left, LIMITS.scheduleKeys), after };
+    const { events, next } = await askInTurn(context, SCHEDULE, 'listScheduled', request, asking);
+    for (const event of events) yield plainEvent(eventFromProto(event));
+    left -= events.length;
+    after = next;
+  } while (after !== '' && left > 0);
+}
+
+export async function cancelScheduled(context: ClientContext, id: string, options: CallOptions): Promise<void> {
+  checkText(id, 'id');
+  parseEventId(id, 'id');
+  const request = { stream: context.stream, id, incarnation: context.incarnation.first };
+  await askInTurn(context, SCHEDULE, 'cancelScheduled', request, { feature: FEATURE, signal: signalOf(options) });
+}

@@ -1,0 +1,37 @@
+import { present } from '../../base/index.js';
+import { BATCH_HEADER_BYTES, type Event, hasSchedules, readBatch, writeBatchHeader } from '../../event/index.js';
+import type { ResponseStream } from '../../rpc/index.js';
+import { GatheredEvents, gatheredBodyOf, packGathered, type proto, withoutSchedules } from '../../wire/index.js';
+
+type ReadStream = ResponseStream<proto.ReadResponse>;
+
+/** Removes the delivery times from packed events, because 0.1.0 clients reject a body that has them. */
+export function withLegacyBatches(stream: ReadStream): ReadStream {
+  return {
+    whenOpen: () => stream.whenOpen(),
+    send: ({ content }) => stream.send({ content: legacyContent(content) }),
+  };
+}
+
+function legacyContent(content: proto.ReadResponse['content']): proto.ReadResponse['content'] {
+  if (content?.$case === 'batches')
+    return { $case: 'batches', value: { batches: content.value.batches.map(legacyBatch) } };
+  if (content?.$case === 'gathered')
+    return { $case: 'gathered', value: { gathered: content.value.gathered.map(legacyGathered) } };
+  return content;
+}
+
+function legacyBatch(bytes: Uint8Array): Uint8Array {
+  if (!hasSchedules(bytes.subarray(BATCH_HEADER_BYTES))) return bytes;
+  const { header, body: stored } = present(readBatch(bytes, 0), 'a read sends whole batches');
+  const { body, checksum } = withoutSchedules(stored, header.count);
+  const batch = Buffer.concat([bytes.subarray(0, BATCH_HEADER_BYTES), body]);
+  writeBatchHeader(batch, 0, { ...header, bodyLength: body.byteLength, bodyChecksum: checksum });
+  return batch;
+}
+
+function legacyGathered(bytes: Uint8Array): Uint8Array {
+  if (!hasSchedules(gatheredBodyOf(bytes))) return bytes;
+  const events = GatheredEvents.open(bytes).toEvents();
+  return packGathered(events.map((event): Event => ({ ...event, deliverAt: undefined })));
+}

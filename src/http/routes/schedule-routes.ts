@@ -1,0 +1,46 @@
+import { LIMITS } from '../../base/index.js';
+import type { Service } from '../../service/index.js';
+import { eventToJson } from '../../wire/index.js';
+import * as answers from '../openapi/answer-schemas.js';
+import { apiRoute, json, type Route } from './route.js';
+import { nextPath, PAGE_QUERY } from './stream-routes.js';
+
+const SCHEDULED = '/v1/streams/{stream}/scheduled';
+
+const QUERY = {
+  glob: { type: 'array', items: { type: 'string' }, description: 'namespaces to list' },
+  limit: PAGE_QUERY.limit,
+  after: { type: 'string', description: 'cursor from the "next" path of the previous page' },
+} as const;
+
+export function scheduleRoutes({ schedule }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      SCHEDULED,
+      {
+        call: 'ScheduleService/ListScheduled',
+        summary: 'List scheduled events that are not yet due, earliest first',
+        answer: answers.SCHEDULED,
+        query: QUERY,
+      },
+      async (
+        { caller, names: { stream = '' }, publicPath, query, signal },
+        { glob, limit = LIMITS.httpPageEvents, after },
+      ) => {
+        const { events, next, total } = await schedule.list(caller, { stream, globs: glob, limit, after }, signal);
+        const path = nextPath(publicPath, query);
+        return json(200, { events: events.map(eventToJson), next: next && path(next), total });
+      },
+    ),
+    apiRoute(
+      'DELETE',
+      `${SCHEDULED}/{id}`,
+      { call: 'ScheduleService/CancelScheduled', summary: 'Cancel the delivery of a scheduled event' },
+      async ({ caller, names: { stream = '', id = '' } }) => {
+        await schedule.cancel(caller, { stream, id });
+        return json(200, {});
+      },
+    ),
+  ];
+}

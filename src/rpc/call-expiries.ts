@@ -1,0 +1,46 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Caller } from '../base/index.js';
+import type { InboundStream } from './inbound-stream.js';
+import { whenExpired } from './server-security.js';
+
+type OpenCall = Pick<InboundStream, 'caller' | 'credentials' | 'session'>;
+
+/** Reports the calls whose token has expired. A client can renew the token of open calls, to keep its deliveries. */
+export class CallExpiries<Call extends OpenCall = InboundStream> {
+  private readonly timers = new Map<Call, () => void>();
+  private readonly onExpired: (call: Call) => void;
+
+  constructor(onExpired: (call: Call) => void) {
+    this.onExpired = onExpired;
+  }
+
+  /** Watches an authenticated call. The calls on its connection with the authorization `renews` adopt its token. */
+  watch(call: Call, renews?: string | string[]): void {
+    if (renews !== undefined) {
+      const replaced = [...this.timers.keys()].filter(({ credentials }) => credentials.authorization === renews);
+      for (const open of replaced) {
+        if (open.session !== call.session || !isEquivalent(open.caller, call.caller)) continue;
+        this.forget(open);
+        open.credentials = call.credentials;
+        this.start(open, call.caller);
+      }
+    }
+    this.start(call, call.caller);
+  }
+
+  forget(call: Call): void {
+    this.timers.get(call)?.();
+    this.timers.delete(call);
+  }
+
+  private start(call: Call, caller: Caller): void {
+    if (caller.expiresMs === undefined) return;
+    const cancel = whenExpired(caller, () => this.onExpired(call));
+    this.timers.set(call, cancel);
+  }
+}
+
+/** An open call keeps the permissions that it started with, so the new token must grant the same. */
+function isEquivalent(one: Caller, other: Caller): boolean {
+  return one.principal === other.principal && isDeepStrictEqual(one.permissions, other.permissions);
+}

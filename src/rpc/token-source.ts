@@ -1,0 +1,139 @@
+import { FlotillaError, messageOf } from '../base/index.js';
+
+/** Holds an earlier `authorization` value. The node moves the open calls that use it to the token of this call. */
+export const RENEWS_HEADER = 'flotilla-renews';
+
+/** A token is renewed after this share of its remaining lifetime, unless less than the minimum remains. */
+const RENEWAL_SHARE = 0.75;
+const LIFETIME_MIN_MS = 200;
+/** A function that caches its token may return it a little longer than the nodes accept it. */
+const STALE_GRACE_MS = 5000;
+const TIMER_MAX_MS = 2 ** 31 - 1;
+
+/** One result of the application's token function. */
+export interface IssuedToken {
+  readonly authorization: string;
+  /** Infinity if unknown. */
+  readonly expiresMs: number;
+  wasAccepted: boolean;
+}
+
+/** An authentication failure that another token may fix. */
+class RenewableError extends FlotillaError {
+  override get retryable(): boolean {
+    return true;
+  }
+}
+
+/** Caches the token of a client, and calls the application's function, once at a time, when it needs another. */
+export class TokenSource {
+  private readonly supply: () => string | Promise<string>;
+  private readonly timeoutMs: number;
+  private readonly listeners = new Set<(token: IssuedToken) => void>();
+  private current: IssuedToken | undefined;
+  private fetching: Promise<IssuedToken> | undefined;
+  private renewAtMs = Number.POSITIVE_INFINITY;
+  private timer: NodeJS.Timeout | undefined;
+  /** Until a node has accepted a token, failures suggest a wrong configuration and are reported quickly. */
+  private hasWorked = false;
+  /** The first of the new tokens that were rejected in a row. */
+  private firstRejected: { readonly token: IssuedToken; readonly atMs: number } | undefined;
+
+  constructor(supply: () => string | Promise<string>, timeoutMs: number) {
+    this.supply = supply;
+    this.timeoutMs = Math.min(timeoutMs, TIMER_MAX_MS);
+  }
+
+  /** Rejects with UNAUTHENTICATED if the function fails. */
+  async get(): Promise<IssuedToken> {
+    const { current } = this;
+    if (current === undefined || Date.now() >= current.expiresMs) return await this.fetch();
+    if (Date.now() >= this.renewAtMs) this.renewEarly();
+    return current;
+  }
+
+  /** Reports each new token. While there are listeners, tokens are renewed on a timer. Returns a function to stop. */
+  listen(listener: (token: IssuedToken) => void): () => void {
+    this.listeners.add(listener);
+    this.setTimer();
+    return () => {
+      this.listeners.delete(listener);
+      this.setTimer();
+    };
+  }
+
+  accepted(token: IssuedToken): void {
+    token.wasAccepted = true;
+    this.hasWorked = true;
+    this.firstRejected = undefined;
+  }
+
+  /** Discards a token. Returns a retryable error, unless new tokens are being rejected too. */
+  rejected(token: IssuedToken, error: FlotillaError): FlotillaError {
+    if (this.current === token) this.current = undefined;
+    if (!token.wasAccepted) {
+      this.firstRejected ??= { token, atMs: Date.now() };
+      const isInGrace = this.hasWorked && Date.now() - this.firstRejected.atMs < STALE_GRACE_MS;
+      if (this.firstRejected.token !== token && !isInGrace) return error;
+    }
+    return new RenewableError(error.code, error.message, { cause: error });
+  }
+
+  private renewEarly(): void {
+    // The current token is still valid, and another attempt follows.
+    this.fetch().catch(() => undefined);
+  }
+
+  private fetch(): Promise<IssuedToken> {
+    this.fetching ??= this.callSupplier()
+      .then((text) => {
+        const token = { authorization: `Bearer ${text}`, expiresMs: expiryOf(text), wasAccepted: false };
+        this.current = token;
+        for (const listener of this.listeners) listener(token);
+        return token;
+      })
+      .finally(() => {
+        const leftMs = (this.current?.expiresMs ?? 0) - Date.now();
+        this.fetching = undefined;
+        this.renewAtMs = leftMs < LIFETIME_MIN_MS ? Number.POSITIVE_INFINITY : Date.now() + RENEWAL_SHARE * leftMs;
+        this.setTimer();
+      });
+    return this.fetching;
+  }
+
+  private async callSupplier(): Promise<string> {
+    const { supply, timeoutMs } = this;
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<never>((_, reject) => {
+      timer = setTimeout(() => reject(new Error(`it did not return within ${timeoutMs} ms`)), timeoutMs).unref();
+    });
+    try {
+      const text: unknown = await Promise.race([supply(), late]);
+      if (typeof text === 'string' && /^[!-~]+$/.test(text.trim())) return text.trim();
+      throw new Error('it must return the token as a non-empty string without spaces');
+    } catch (cause) {
+      const Failure = this.hasWorked ? RenewableError : FlotillaError;
+      throw new Failure('UNAUTHENTICATED', `token: the function failed: ${messageOf(cause)}`, { cause });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  private setTimer(): void {
+    clearTimeout(this.timer);
+    if (this.listeners.size === 0 || this.renewAtMs === Number.POSITIVE_INFINITY) return;
+    const waitMs = Math.min(Math.max(0, this.renewAtMs - Date.now()), TIMER_MAX_MS);
+    this.timer = setTimeout(() => this.renewEarly(), waitMs).unref();
+  }
+}
+
+/** Reads the `exp` claim. If it is absent or has passed by this machine's clock, only a node can judge the token. */
+function expiryOf(token: string): number {
+  const claims = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();
+  try {
+    const expiresMs = 1000 * (JSON.parse(claims) as { readonly exp: number }).exp;
+    return expiresMs > Date.now() ? expiresMs : Number.POSITIVE_INFINITY;
+  } catch {
+    return Number.POSITIVE_INFINITY;
+  }
+}

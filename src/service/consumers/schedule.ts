@@ -1,0 +1,105 @@
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
+import { notOvertaken, type Stream } from '../../stream/index.js';
+import { compileFilter } from '../../wire/index.js';
+import { isPermitted, type Scope } from '../auth/authorize.js';
+import { countOf } from '../read/read-request.js';
+import { Reader, type Reading } from '../read/reading.js';
+import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
+import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { requireIncarnation } from '../streams/streams.js';
+
+export interface ScheduleRequest {
+  readonly stream: string;
+  /** Default: all namespaces. */
+  readonly globs?: readonly string[] | undefined;
+  /** The maximum number of events. A page is also limited by its size. */
+  readonly limit?: number | undefined;
+  /** The value of `next` in the previous page. */
+  readonly after?: string | undefined;
+}
+
+export interface ScheduledPage {
+  /** May be short or empty even if more pages follow. */
+  readonly events: readonly Event[];
+  /** Undefined on the last page. */
+  readonly next: string | undefined;
+  /** The number of pending events. Undefined if globs or permissions restrict the listing. */
+  readonly total: number | undefined;
+}
+
+export interface CancelRequest {
+  readonly stream: string;
+  readonly id: string;
+  readonly incarnation?: string | undefined;
+}
+
+/** Lists and cancels scheduled events. */
+export class ScheduleUseCases {
+  /** Returns a page of pending events, in the order of delivery. */
+  readonly list: LeaderCall<ScheduleRequest, ScheduledPage>;
+  /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
+  readonly cancel: LeaderCall<CancelRequest, void>;
+
+  constructor(leader: LeaderCalls, reading: Reading, view: VersionView) {
+    const define = <Request extends { readonly stream: string }, Answer>(
+      terms: Pick<LeaderUseCase<Request, Answer>, 'name' | 'action' | 'isRead'>,
+      answer: (stream: Stream, request: Request, reader: Reader, scope: Scope | undefined) => Promise<Answer>,
+    ): LeaderCall<Request, Answer> => {
+      const run: LeaderUseCase<Request, Answer>['run'] = async (stream, request, scope, signal) => {
+        await stream.group.confirmReadIndex();
+        const reader = new Reader(reading, signal ?? new AbortController().signal);
+        return await reading.admit(() => answer(stream, request, reader, scope));
+      };
+      return sinceVersion4(view, () => 'scheduled delivery', leader.define({ ...terms, isNarrowed: true, run }));
+    };
+    this.list = define({ name: 'schedule.list', action: 'read', isRead: true }, list);
+    const asProducer = define({ name: 'schedule.cancel', action: 'append' }, cancel);
+    const asOperator = define({ name: 'schedule.cancelManaged', action: 'manage' }, cancel);
+    this.cancel = async (caller, request, signal) => {
+      const may = (action: 'append' | 'manage'): boolean => isPermitted(caller, action, request.stream);
+      if (!may('manage')) return await asProducer(caller, request, signal);
+      return await asOperator(caller, request, signal).catch((error: unknown) => {
+        // The two permissions may cover different namespaces.
+        if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || !may('append')) throw error;
+        return asProducer(caller, request, signal);
+      });
+    };
+  }
+}
+
+async function list(stream: Stream, request: ScheduleRequest, reader: Reader, scope?: Scope): Promise<ScheduledPage> {
+  const { globs = [], after = '' } = request;
+  const asked = compileFilter({ globs }).namespaces;
+  const namespaces = { matches: (name: string): boolean => asked.matches(name) && (scope?.matches(name) ?? true) };
+  const limit = countOf(request.limit, 'limit');
+  const untilMs = performance.now() + LIMITS.scheduleSearchMs;
+  const read = (from?: ScheduleKey) =>
+    reader.withRecords(() => stream.schedule.list({ from, namespaces, limit }, reader));
+  let { events, next } = await read(parseCursor(after));
+  while (events.length === 0 && next !== undefined && performance.now() < untilMs)
+    ({ events, next } = await read(next));
+  // If possible, the cursor names an event that the caller may see.
+  const last = events.at(-1);
+  if (next !== undefined && last?.deliverAt !== undefined) next = [last.deliverAt, last.id.counter + 1];
+  const total = globs.length === 0 && scope === undefined ? (stream.state.schedule?.pending ?? 0) : undefined;
+  return { events, next: next?.join('-'), total };
+}
+
+function parseCursor(text: string): ScheduleKey | undefined {
+  if (text === '') return undefined;
+  const match = /^(\d{1,15})-(\d{1,16})$/.exec(text);
+  if (match === null) throw invalidArgument(`after: ${excerpt(text)} is not a cursor from a previous page`);
+  return [Number(match[1]), Number(match[2])];
+}
+
+async function cancel(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<void> {
+  const id = parseEventId(request.id, 'id');
+  requireIncarnation(stream, request.incarnation ?? '', 'incarnation');
+  const event = await notOvertaken(stream.group, () => reader.step(() => stream.events.get(id.counter, reader)));
+  const name = formatEventId(id);
+  if (event?.deliverAt === undefined || event.id.actor !== id.actor || scope?.matches(event.namespace) === false)
+    throw new FlotillaError('NOT_FOUND', `scheduled event ${name} not found`);
+  if (!(await stream.schedule.cancel([event.deliverAt, id.counter])))
+    throw new FlotillaError('NOT_FOUND', `event ${name} is no longer scheduled: it is already due or was cancelled`);
+}

@@ -1,0 +1,36 @@
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { dueTimesIn } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
+import type { PackedBody } from '../../wire/index.js';
+import type { StreamOptions } from '../stream-group.js';
+
+const POLL_MS = 20;
+
+/** Throws UPGRADE_NEEDED unless every member supports delivery times. Followers check too, before they forward. */
+export async function requireScheduling({ activeVersion, clock }: StreamOptions, arrivedMs: number): Promise<void> {
+  while (activeVersion.current < VERSION_4) {
+    if (clock.nowMs() - arrivedMs >= LIMITS.scheduleActivationMs)
+      throw new FlotillaError(
+        'UPGRADE_NEEDED',
+        `scheduled delivery requires cluster version ${VERSION_4}, but version ${activeVersion.current} is active; ` +
+          'upgrade and start every member',
+      );
+    await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
+  }
+}
+
+/** The error for a batch with an event that would expire before it is due. */
+export function refusalByAge(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {
+  const { group, clock, initialSettings } = options;
+  const { maxAgeMs = 0 } = group.state.machine.settings ?? initialSettings ?? {};
+  if (maxAgeMs <= 0) return undefined;
+  const nowMs = group.time.stamp()?.timestampMs ?? clock.utcMs();
+  const times = dueTimesIn(body, count, nowMs);
+  const position = times.findIndex((dueMs) => dueMs > nowMs + maxAgeMs);
+  const dueMs = times[position];
+  if (dueMs === undefined) return undefined;
+  return invalidArgument(
+    `events[${position}]: the delivery time ${new Date(dueMs).toISOString()} is beyond the stream's max-age of ` +
+      `${maxAgeMs} ms; nothing was appended: choose an earlier time or raise max-age`,
+  );
+}

@@ -1,0 +1,202 @@
+/** Scheduled delivery, pausing and webhook options through the public APIs of one node. */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Event, FlotillaClient } from '../../../src/client/index.js';
+import { RpcClient } from '../../../src/rpc/index.js';
+import { type EventJson, proto } from '../../../src/wire/index.js';
+import { Receiver, verified } from '../../support/clients/receiver.js';
+import { outputOf } from '../../support/docs.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { toArray } from '../compat/to-array.js';
+
+const HOUR_MS = 3_600_000;
+const LATER = '2090-01-31T12:00:00.000Z';
+
+const cluster: Cluster = await Cluster.plan({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
+const node = cluster.node(1);
+before(() => cluster.start());
+after(() => cluster.close());
+
+async function newStream(stream: string): Promise<FlotillaClient> {
+  const client = cluster.client({ stream });
+  await client.createStream(stream);
+  return client;
+}
+
+async function cli(stream: string, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await cluster.command(node, [...args, '--stream', stream]);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+async function http(method: string, path: string, body?: unknown, type = 'application/json') {
+  const content = body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': type } };
+  const response = await fetch(new URL(path, `http://127.0.0.1:${node.port + 1000}/v1/streams/`), {
+    method,
+    ...content,
+  });
+  return { ...JSON.parse(await response.text()), status: response.status };
+}
+
+const idsOf = (events: readonly Pick<Event, 'id'>[]): string[] => events.map(({ id }) => id);
+
+test('every API schedules, lists and cancels events', async () => {
+  const client = await newStream('apis');
+  const namespace = '/a';
+  await client.append([
+    { namespace, deliverAt: new Date(LATER) },
+    { namespace, delayMs: HOUR_MS },
+  ]);
+  await cli('apis', 'produce', '-n', namespace, '--deliver-at', LATER);
+  await cli('apis', 'produce', '-n', namespace, '--delay', '1h');
+  await http('POST', 'apis/events', [
+    { namespace, deliverAt: LATER },
+    { namespace, delayMs: HOUR_MS },
+  ]);
+  const cloudEvent = { specversion: '1.0', id: '1', source: '/cloud', type: 't' };
+  for (const extension of [{ flotilladeliverat: LATER }, { flotilladelayms: HOUR_MS }])
+    await http('POST', 'apis/events', { ...cloudEvent, ...extension }, 'application/cloudevents+json');
+  const grpc = new RpcClient(proto.EventServiceDefinition, node.address);
+  const plain = { ...proto.NewEvent.decode(new Uint8Array()), namespace };
+  const events = [
+    { ...plain, deliverAtMs: Date.parse(LATER) },
+    { ...plain, delayMs: HOUR_MS },
+  ];
+  await grpc.unary('append', { stream: 'apis', events, packed: undefined, producer: undefined, conditions: [] });
+  grpc.close();
+
+  const stored = await toArray(client.read());
+  assert.equal(stored.length, 10);
+  for (const [at, { deliverAt, timestampMs }] of stored.entries())
+    assert.deepEqual(deliverAt, new Date(at % 2 === 0 ? LATER : timestampMs + HOUR_MS));
+  const ids = idsOf(stored.toSorted((left, right) => Number(left.deliverAt) - Number(right.deliverAt)));
+  assert.deepEqual(idsOf(await toArray(client.scheduled())), ids);
+  assert.deepEqual(idsOf(await toArray(client.scheduled({ glob: '/cloud', limit: 1 }))), [stored[7]?.id]);
+  const first = await http('GET', 'apis/scheduled?limit=6');
+  const second = await http('GET', first.next);
+  assert.deepEqual([idsOf([...first.events, ...second.events]), first.total, second.next], [ids, 10, undefined]);
+  assert.equal((await http('GET', 'apis/scheduled?after=x')).status, 400);
+
+  const [one = '', two = '', three = ''] = ids;
+  await client.cancelScheduled(one);
+  await cli('apis', 'scheduled', 'cancel', two);
+  assert.equal((await http('DELETE', `apis/scheduled/${three}`)).status, 200);
+  for (const id of [one, '1.2', '999.1']) await assert.rejects(client.cancelScheduled(id), { code: 'NOT_FOUND' });
+  assert.deepEqual((await cli('apis', 'scheduled', 'list')).match(/^\d+/gm), ids.slice(3));
+  await assert.rejects(client.publish([{ namespace, delayMs: 5 }]), { message: /require durable events/ });
+  assert.match(await outputOf('guides/scheduled-delivery.md', 'cancelScheduled', node), /^\/orders\/7\/expired 2/);
+});
+
+test('groups and webhooks receive due events under their original ids, also after parking', async () => {
+  const client = await newStream('due');
+  const receiver = await Receiver.start();
+  await client.webhook('hook').create({ url: receiver.url });
+  const ids = (await client.append([HOUR_MS, 301, 300, 0].map((delayMs) => ({ namespace: '/a', delayMs })))).ids();
+  const expected = ids.slice(1).toReversed();
+  const group = client.group('g', { order: 'none' });
+  const received: Event[] = [];
+  for await (const delivery of group) {
+    assert.ok(Date.now() >= Number(delivery.event.deliverAt ?? 0));
+    if (received.push(delivery.event) === 4) break;
+    if (received.length < 3) continue;
+    await delivery.park('later');
+    await group.replayParked();
+  }
+  assert.deepEqual(idsOf(received), [...expected, ids[1]]);
+  for (const event of received) assert.deepEqual(event.toJSON(), (await client.get(event.id)).toJSON());
+  await until('the webhook has sent them', () => receiver.ids.length === 3);
+  assert.deepEqual(receiver.ids, expected);
+  assert.deepEqual(idsOf(await toArray(client.read())), ids);
+  await assert.rejects(client.cancelScheduled(ids[1] ?? ''), { code: 'NOT_FOUND', message: /already due/ });
+  await receiver.stop();
+});
+
+test('retention reports the scheduled events that it removes', async () => {
+  const client = await newStream('short');
+  await client.append([HOUR_MS, 0, HOUR_MS, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs })));
+  await client.setStream({ maxEvents: 1, maxAgeMs: 2 * HOUR_MS });
+  await until('it is logged', () => /"events":2,.*retention removed scheduled events/.test(cluster.logs()));
+  const metrics = (await node.http('/metrics'))?.text ?? '';
+  assert.match(metrics, /^flotilla_scheduled_events_removed_total 2$/m);
+  assert.match(metrics, /^flotilla_scheduled_events\{stream="short"\} 1$/m);
+  // The two calls share a batch, and only one of them fails.
+  const late = client.produce({ namespace: '/a', deliverAt: LATER });
+  await Promise.all([assert.rejects(late, { message: /max-age/ }), client.produce({ namespace: '/a' })]);
+});
+
+test('a paused group lets running jobs finish and delivers nothing until it is resumed', async () => {
+  const client = await newStream('paused');
+  const ids = (await client.append([0, 0, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs })))).ids();
+  const group = client.group('g');
+  const deliveries = group.deliveries();
+  const { value: running } = await deliveries.next();
+  assert.match(await cli('paused', 'group', 'pause', 'g'), /^state +paused$/m);
+  await running?.acknowledge();
+  const next = deliveries.next();
+  assert.deepEqual((await http('POST', 'paused/groups/g/pull', { waitMs: 100 })).deliveries, []);
+  const { paused, inFlight, acknowledged, backlog } = await http('POST', 'paused/groups/g/pause');
+  assert.deepEqual(
+    { paused, inFlight, acknowledged, backlog },
+    { paused: true, inFlight: 0, acknowledged: 1, backlog: 1 },
+  );
+  assert.equal((await http('POST', 'paused/groups/g/resume')).paused, false);
+  const { value: resumed } = await next;
+  assert.deepEqual([resumed?.event.id, resumed?.attempt], [ids[1], 1]);
+  await deliveries.return();
+  await assert.rejects(client.group('missing').pause(), { code: 'NOT_FOUND' });
+});
+
+test('webhooks send custom headers without revealing them, and ids that differ between streams', async () => {
+  const receiver = await Receiver.start();
+  const { url } = receiver;
+  const [one, two] = [await newStream('one'), await newStream('two')];
+  const authorization = 'Basic a,b:hidden';
+  const { secret, ...created } = await one.webhook('w').create({ url, headers: { authorization }, uniqueIds: true });
+  const file = join(dirname(cluster.dataDir), 'headers');
+  writeFileSync(file, `Authorization: ${authorization}\r\n\r\n`);
+  const flags = ['--secret', secret, '--unique-ids', '--header-file', file, '--header', 'X-Tenant:7'];
+  const printed = await cli('two', 'webhook', 'create', 'w', url, ...flags);
+  const changed = await http('PATCH', 'two/webhooks/w', { timeoutMs: 5000 });
+  assert.deepEqual([changed.headerNames, changed.uniqueIds], [['Authorization', 'X-Tenant'], true]);
+  const receipts = await Promise.all([one, two].map((client) => client.produce({ namespace: '/a' })));
+  await until('both have arrived', () => receiver.ids.length === 2);
+  assert.deepEqual(receiver.ids.toSorted(), receipts.map(({ incarnation, id }) => `${incarnation}-${id}`).toSorted());
+  for (const request of receiver.requests) {
+    assert.equal(request.headers.authorization, authorization);
+    assert.equal((verified(request, secret) as EventJson).id, receipts[0]?.id);
+  }
+  const shown = [created, printed, changed, await http('GET', 'one/groups'), cluster.logs()];
+  assert.doesNotMatch(JSON.stringify(shown), /hidden/);
+
+  await assert.rejects(one.webhook('w').set({ url: url.replace('http', 'https') }), { message: /another origin/ });
+  await cli('one', 'webhook', 'set', 'w', '--clear-headers', '--no-unique-ids');
+  const { id } = await one.produce({ namespace: '/a' });
+  const last = await until('it has arrived', () => receiver.requests.find((request) => request.id === id));
+  assert.equal(last.headers.authorization, undefined);
+  await receiver.stop();
+});
+
+test('schedules, cancellations and pauses survive a restart and a restore', async () => {
+  const client = await newStream('kept');
+  const ids = (await client.append([HOUR_MS, HOUR_MS, 2000].map((delayMs) => ({ namespace: '/a', delayMs })))).ids();
+  await client.cancelScheduled(ids[0] ?? '');
+  await client.group('g').create();
+  await client.group('g').pause();
+  const backup = join(dirname(cluster.dataDir), 'backup');
+  await cli('kept', 'backup', backup);
+  await node.kill('SIGKILL');
+  await cluster.start();
+  const { code, stderr } = await cluster.command(node, ['restore', backup, '--into', 'copy']);
+  assert.equal(code, 0, stderr);
+  for (const each of [client, cluster.client({ stream: 'copy' })]) {
+    assert.equal((await each.group('g').reset('beginning')).paused, true);
+    await each.group('g').resume();
+    const deliveries = each.group('g').deliveries();
+    assert.equal((await deliveries.next()).value?.event.id, ids[2]);
+    await deliveries.return();
+    assert.deepEqual(idsOf(await toArray(each.scheduled())), [ids[1]]);
+  }
+});
