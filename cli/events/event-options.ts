@@ -83,8 +83,7 @@ async function contentOf(file: string, contentType: string | undefined): Promise
   }
   const bytes = Buffer.concat(chunks);
   if (contentType !== undefined) {
-    const isText = isJsonType(contentType) || /^text\//i.test(contentType);
-    return isText && !/charset=(?!"?utf-?8)/i.test(contentType) ? decodeText(bytes, file) : bytes;
+    return isTextType(contentType) && !/charset=(?!"?utf-?8)/i.test(contentType) ? decodeText(bytes, file) : bytes;
   }
   if (!hasByteOrderMark(bytes)) return bytes;
   if (TEXT_FILE.test(file) || isUtf8(bytes)) return decodeText(bytes, file);
@@ -92,13 +91,29 @@ async function contentOf(file: string, contentType: string | undefined): Promise
   return bytes;
 }
 
-/** Returns a check for the lines of --stdin, which warns once if their bytes are probably not what was meant. */
-export function lineCheck(contentType: string | undefined): (line: Uint8Array, field: string) => void {
-  let isDone = contentType !== undefined && !isJsonType(contentType) && !/^text\//i.test(contentType);
-  return (line, field) => {
-    if (isDone || (isUtf8(line) && !line.includes(0x0d))) return;
-    isDone = true;
+/** Warns of lines on --stdin that become events as they are, but were probably not meant that way. */
+export class LineCheck {
+  private isTextExpected: boolean;
+  private last: { readonly line: Uint8Array; readonly field: string } | undefined;
+
+  constructor(contentType: string | undefined) {
+    this.isTextExpected = contentType === undefined || isTextType(contentType);
+  }
+
+  take(line: Uint8Array, field: string): void {
+    this.last = { line, field };
+    if (!this.isTextExpected || (isUtf8(line) && !line.includes(0x0d))) return;
+    this.isTextExpected = false;
     const problem = isUtf8(line) ? 'contains a carriage return, which does not end a line' : 'is not UTF-8';
     warn(`${field} ${problem}; its bytes are stored unchanged`);
-  };
+  }
+
+  end(): void {
+    if (this.last?.line.every((byte) => byte === 0x20 || byte === 0x09))
+      warn(`the input ends with a blank line (${this.last.field}); each blank line is an event`);
+  }
+}
+
+function isTextType(contentType: string): boolean {
+  return isJsonType(contentType) || /^text\//i.test(contentType);
 }

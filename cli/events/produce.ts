@@ -8,7 +8,7 @@ import { warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
-import { addEventOptions, dataOf, type EventFields, fieldsOf, lineCheck } from './event-options.js';
+import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineCalls } from './line-calls.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
 
@@ -178,9 +178,9 @@ class ProduceRun {
 
   private async produceLines(): Promise<void> {
     const { source, namespace = '', parentId, fields } = this.job;
-    const check = lineCheck(fields.contentType);
+    const check = new LineCheck(fields.contentType);
     const ofLine = (data: Uint8Array, field: string): EventInput => {
-      check(data, field);
+      check.take(data, field);
       return { namespace, parentId, data, ...fields };
     };
     const input = textUntil(this.stop.signal, standardInput());
@@ -194,6 +194,7 @@ class ProduceRun {
         await this.lines.send(call);
       }
     }
+    check.end();
   }
 
   /**

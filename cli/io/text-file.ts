@@ -11,7 +11,8 @@ export function readTextFile(path: string, maxBytes: number = LIMITS.eventDataBy
     for (let read = 1; read > 0 && length < buffer.length; length += read)
       read = readSync(file, buffer, length, buffer.length - length, null);
     if (length > maxBytes) throw invalidArgument(`${path}: exceeds the size limit of ${maxBytes} bytes`);
-    return decodeText(buffer.subarray(0, length), path);
+    // The YAML parser does not end a comment at a lone CR, and would skip the rest of the file.
+    return decodeText(buffer.subarray(0, length), path).replace(/\r(?!\n)/g, '\n');
   } finally {
     closeSync(file);
   }

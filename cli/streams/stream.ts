@@ -6,7 +6,6 @@ import {
   FlotillaError,
   isUnlimited,
   LIMITS,
-  messageOf,
   parseQuantity,
   quantityHint,
   SIZE_UNITS,
@@ -22,7 +21,7 @@ import type {
   StreamSummary,
 } from '../../src/client/index.js';
 import { checkProducerName, checkStreamName, compileGlob } from '../../src/event/index.js';
-import { repeatedKey } from '../../src/wire/index.js';
+import { jsonSyntaxProblem, repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
@@ -252,8 +251,8 @@ function schemasOf(settings: Settings): Record<string, EventSchema | null> {
 }
 
 function schemaIn(settings: Settings, file: string): EventSchema {
+  const text = settings.checked('schema', () => readTextFile(file));
   try {
-    const text = readTextFile(file);
     const schema: unknown = JSON.parse(text);
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw new Error(`duplicate key ${JSON.stringify(repeated)}`);
@@ -261,7 +260,8 @@ function schemaIn(settings: Settings, file: string): EventSchema {
     if (schema === null) throw new Error('the schema is null; to remove a schema, use none as the file name');
     return schema as EventSchema;
   } catch (error) {
-    return settings.refuse('schema', `${file} is not a valid schema: ${messageOf(error)}`);
+    const problem = text.trim() === '' ? 'it is empty; expected JSON' : jsonSyntaxProblem(text, error);
+    return settings.refuse('schema', `${file} is not a valid schema: ${problem}`);
   }
 }
 

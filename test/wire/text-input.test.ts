@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { jsonText, linesOf, readLines } from '../../cli/events/lines.js';
+import { readTextFile } from '../../cli/io/text-file.js';
 import { LineCutter } from '../../src/http/events/json-texts.js';
+import { resolveConfig } from '../../src/node/config/index.js';
 import { asUtf8, decodeText, elementTexts, newEventFromJson } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 
@@ -68,4 +73,21 @@ test('a JSON value in data is stored as it was written', () => {
       },
     ),
   );
+});
+
+test('a JSON syntax error names its likely cause and its line', () => {
+  assert.throws(() => newEventFromJson('{\n"data":"http://a",\n}', 'body'), /no trailing commas \(line 2\)$/);
+  assert.throws(() => newEventFromJson('{}\r{}', 'line 1'), /lone CR$/);
+});
+
+test('a configuration file gives the same settings in any encoding and line ending', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'flotilla-text-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const config = join(folder, 'config.yaml');
+  for (const encode of ENCODINGS)
+    for (const ending of ['\n', '\r\n', '\r']) {
+      writeFileSync(config, encode(`# café${ending}port: 3100${ending}`));
+      const resolution = await resolveConfig({ flags: { config }, env: {}, readFile: readTextFile });
+      assert.equal('config' in resolution && resolution.config.port, 3100);
+    }
 });

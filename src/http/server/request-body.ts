@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 import type { ReadTurns } from '../../stream/index.js';
-import { decodeText, repeatedKey, Utf8Converter } from '../../wire/index.js';
+import { decodeText, jsonSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,
   type JsonCutter,
@@ -60,7 +60,7 @@ export class RequestBody {
     try {
       value = JSON.parse(text);
     } catch (error) {
-      throw invalidArgument(`${BODY}: not JSON: ${messageOf(error)}`, { cause: error });
+      throw invalidArgument(`${BODY}: not JSON: ${jsonSyntaxProblem(text, error)}`, { cause: error });
     }
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);

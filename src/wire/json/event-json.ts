@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import {
   type Event,
   type EventId,
@@ -12,6 +12,7 @@ import {
 import { isJsonType } from '../batch/payload.js';
 import { repeatedKey, valueText } from './json-keys.js';
 import { scheduleFrom } from './schedule-input.js';
+import { jsonSyntaxProblem } from './syntax-problem.js';
 
 /**
  * An event's JSON form, with keys in this order. Data that is not UTF-8, or has tens of thousands of control
@@ -180,7 +181,7 @@ export function parseRecord(line: string, field: string): Map<string, unknown> {
   try {
     value = JSON.parse(line);
   } catch (error) {
-    throw invalidArgument(`${field}: not JSON: ${messageOf(error)}`, { cause: error });
+    throw invalidArgument(`${field}: not JSON: ${jsonSyntaxProblem(line, error)}`, { cause: error });
   }
   const record = recordOf(value, field);
   const repeated = repeatedKey(line);
