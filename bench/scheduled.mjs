@@ -1,4 +1,4 @@
-// Usage: npm run setup && node bench/scheduled.mjs [--events 1000000] [--due 5000] [--nodes 1] [--port 7200]
+// Usage: npm run setup && node bench/scheduled.mjs [--events 1000000] [--namespaces 1000000] [--due 5000] [--nodes 1]
 // What pending scheduled events cost in memory, compared with the same events unscheduled, and how late due events
 // arrive while the others are pending. Prints one JSON line per figure. Memory is read from /proc.
 import assert from 'node:assert/strict';
@@ -10,7 +10,7 @@ import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster, untilReady } from './cluster.mjs';
 import { print } from './slices.mjs';
 
-const DEFAULTS = { events: 1_000_000, due: 5000, nodes: 1, port: 7200 };
+const DEFAULTS = { events: 1_000_000, namespaces: 1_000_000, due: 5000, nodes: 1, port: 7200 };
 const { values } = parseArgs({
   options: Object.fromEntries(Object.keys(DEFAULTS).map((name) => [name, { type: 'string' }])),
 });
@@ -33,7 +33,11 @@ function residentMb({ children }) {
 
 async function fill(client, count, delayOf) {
   for (let sent = 0; sent < count; sent += BATCH) {
-    const eventOf = (_, at) => ({ namespace: `/jobs/${sent + at}`, data, delayMs: delayOf(sent + at) });
+    const eventOf = (_, at) => ({
+      namespace: `/jobs/${(sent + at) % option('namespaces')}`,
+      data,
+      delayMs: delayOf(sent + at),
+    });
     await client.append(Array.from({ length: Math.min(BATCH, count - sent) }, eventOf));
   }
 }
@@ -41,7 +45,7 @@ async function fill(client, count, delayOf) {
 async function measureLateness(client, when) {
   const lateMs = [];
   const done = new AbortController();
-  const group = client.group(when, { start: 'end' });
+  const group = client.group(when, { start: 'end', order: 'none' });
   await group.create();
   const handler = ({ event }) => {
     if (lateMs.push(Date.now() - event.deliverAt) === option('due')) done.abort();

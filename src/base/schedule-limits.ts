@@ -10,7 +10,7 @@ export const SCHEDULE_LIMITS = {
   scheduleBytes: 512 * 1024,
   /** Events that become due within this interval share a log record. */
   scheduleIntervalMs: 20,
-  /** A listing that finds no match for this long returns an empty page. */
+  /** A page of a listing ends after this time, even if it is empty. */
   scheduleSearchMs: 300,
   /** The pause after a failed release. */
   scheduleRetryMs: 500,

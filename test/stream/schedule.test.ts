@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
 import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.js';
-import { type GroupSettings, StreamMachine } from '../../src/machine/stream/index.js';
+import {
+  type GroupSettings,
+  recordNeedsVersion4,
+  StreamMachine,
+  stateNeedsVersion4,
+} from '../../src/machine/stream/index.js';
 import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
@@ -232,6 +237,20 @@ test('max-age rejects later times, and does not remove an event that became due 
   await cluster.advanceUntil('the originals expire', 15_000, () => harness.stream.first.firstCounter > count);
   assert.equal((await harness.consume('g', { order: 'none' })).length, count);
   assert.equal(harness.stream.state.schedule?.removed, 0);
+});
+
+test('large events are released in order, in records of limited size', async () => {
+  const harness = await Harness.start();
+  const data = Buffer.alloc(LIMITS.scheduleBytes / 3);
+  const stored = await harness.append(Array.from({ length: 12 }, (_, at) => ({ data, delayMs: 112 - at })));
+  assert.deepEqual(await harness.pending(), inDueOrder(stored));
+  await harness.cluster.advance(200);
+  const releases = (await harness.cluster.recordsOf(1, harness.stream.group.commitIndex)).filter(
+    ({ firstCounter }) => firstCounter > 12,
+  );
+  assert.ok(releases.every(({ eventCount }) => eventCount <= 3));
+  assert.ok(releases.every(recordNeedsVersion4) && stateNeedsVersion4(harness.stream.state));
+  assert.deepEqual(counters(await harness.consume('g')), inDueOrder(stored));
 });
 
 test('a batch with dead letters keeps the delays of its valid events', async () => {

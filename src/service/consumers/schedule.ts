@@ -74,11 +74,11 @@ async function list(stream: Stream, request: ScheduleRequest, reader: Reader, sc
   const namespaces = { matches: (name: string): boolean => asked.matches(name) && (scope?.matches(name) ?? true) };
   const limit = countOf(request.limit, 'limit');
   const untilMs = performance.now() + LIMITS.scheduleSearchMs;
+  const hasTime = (): boolean => performance.now() < untilMs;
   const read = (from?: ScheduleKey) =>
-    reader.withRecords(() => stream.schedule.list({ from, namespaces, limit }, reader));
+    reader.withRecords(() => stream.schedule.list({ from, namespaces, limit, hasTime }, reader));
   let { events, next } = await read(parseCursor(after));
-  while (events.length === 0 && next !== undefined && performance.now() < untilMs)
-    ({ events, next } = await read(next));
+  while (events.length === 0 && next !== undefined && hasTime()) ({ events, next } = await read(next));
   // If possible, the cursor names an event that the caller may see.
   const last = events.at(-1);
   if (next !== undefined && last?.deliverAt !== undefined) next = [last.deliverAt, last.id.counter + 1];

@@ -30,7 +30,12 @@ export interface PendingSelection {
   readonly dueByMs?: number;
   readonly namespaces?: Pick<NamespaceFilter, 'matches'>;
   readonly limit?: number;
+  /** Ends the page early when it returns false. */
+  readonly hasTime?: () => boolean;
 }
+
+/** Slices start small, because a page that fills up within a slice may waste most of that slice. */
+const SLICE_GROWTH = 4;
 
 /** Reads the pending events among those that were applied when this object was created. */
 export class PendingEvents {
@@ -50,23 +55,54 @@ export class PendingEvents {
   }
 
   /** One page, in the order of delivery. */
-  async read({ from = this.first, dueByMs, namespaces, limit }: PendingSelection): Promise<PendingPage> {
-    const { source, turns } = this;
+  async read(selection: PendingSelection): Promise<PendingPage> {
+    const { from = this.first, dueByMs, limit = Number.POSITIVE_INFINITY } = selection;
     const end: ScheduleKey = dueByMs === undefined ? END_OF_SCHEDULE : [dueByMs + 1, 0];
     const { keys, next } = await this.keys({ order: 'dueTime', from, end, limit: LIMITS.scheduleKeys });
+    const loaded = await this.load(keys, selection);
     const events: Event[] = [];
-    const last: LastBatch = {};
-    let bytes = 0;
     for (const key of keys) {
-      if (bytes >= LIMITS.scheduleBytes || events.length === limit) return { events, next: key };
-      if (turns.isDue) await turns.next();
-      const event = await notOvertaken(source.group, () => source.events.get(counter(key[1]), turns, last));
-      if (event === undefined || namespaces?.matches(event.namespace) === false) continue;
-      // A view of the data would retain the event's whole record.
-      events.push({ ...event, data: Buffer.from(event.data) });
-      bytes += sizeOf(event);
+      if (!loaded.has(key) || events.length === limit) return { events, next: key };
+      const event = loaded.get(key);
+      if (event !== undefined) events.push(event);
     }
     return { events, next };
+  }
+
+  /**
+   * Reads the events of at least the first key, and of further ones until the page is full. Each slice of keys is read
+   * in log order, so that it decodes a batch only once. Removed and unselected events map to undefined.
+   */
+  private async load(
+    keys: readonly ScheduleKey[],
+    { namespaces, limit = Number.POSITIVE_INFINITY, hasTime }: PendingSelection,
+  ): Promise<ReadonlyMap<ScheduleKey, Event | undefined>> {
+    const loaded = new Map<ScheduleKey, Event | undefined>();
+    const last: LastBatch = {};
+    let [count, bytes] = [0, 0];
+    while (loaded.size < keys.length && count < limit) {
+      const slice = keys.slice(loaded.size, Math.min(SLICE_GROWTH * loaded.size + 1, loaded.size + limit));
+      for (const key of slice.sort((left, right) => left[1] - right[1])) {
+        const event = await this.eventOf(key, last, namespaces);
+        loaded.set(key, event);
+        if (event !== undefined) [count, bytes] = [count + 1, bytes + sizeOf(event)];
+        if (bytes >= LIMITS.scheduleBytes || hasTime?.() === false) return loaded;
+      }
+    }
+    return loaded;
+  }
+
+  private async eventOf(
+    key: ScheduleKey,
+    last: LastBatch,
+    namespaces: PendingSelection['namespaces'],
+  ): Promise<Event | undefined> {
+    const { source, turns } = this;
+    if (turns.isDue) await turns.next();
+    const event = await notOvertaken(source.group, () => source.events.get(counter(key[1]), turns, last));
+    if (event === undefined || namespaces?.matches(event.namespace) === false) return undefined;
+    // A view of the data would retain the event's whole record.
+    return { ...event, data: Buffer.from(event.data) };
   }
 
   async has(key: ScheduleKey): Promise<boolean> {

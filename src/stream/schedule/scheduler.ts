@@ -56,6 +56,9 @@ export class Scheduler {
     const waitMs = reachedMs === undefined ? LIMITS.scheduleIntervalMs : Math.max(0, nextDueMs - reachedMs);
     const wakeMs = this.options.clock.nowMs() + Math.min(waitMs, LIMITS.scheduleClockMs);
     this.deadline.set(Math.max(wakeMs, this.pausedUntilMs));
+    // After a restart, opening the index can take a while, so that starts before the event is due.
+    const { index, group } = this.source;
+    if (waitMs < LIMITS.indexIdleMs && !index.isOpen) void index.query(group.state.appliedIndex, async () => undefined);
   }
 
   stop(): void {

@@ -64,6 +64,17 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
     assert.equal(calls, 2);
   },
 
+  async 'a token for some namespaces lists and cancels only their scheduled events'(connect, admin, { access }) {
+    const events = ['/other/1', '/mine/1'].map((namespace) => ({ namespace, delayMs: 3_600_000 }));
+    const [other = '', mine = ''] = (await admin.append(events)).ids();
+    const permissions: Grant[] = [{ actions: ['append', 'read'], namespaces: ['/mine/**'] }];
+    const client = connect({ token: async () => (await access.createToken({ permissions })).token });
+    assert.equal((await client.scheduled().next()).value?.id, mine);
+    await assert.rejects(client.cancelScheduled(other), { code: 'NOT_FOUND' });
+    await client.cancelScheduled(mine);
+    assert.equal((await client.scheduled().next()).done, true);
+  },
+
   async 'a function that never returns a valid token fails the call'(connect) {
     const cases: [() => Promise<string>, RegExp][] = [
       [() => Promise.reject(new Error('no issuer')), /the function failed: no issuer/],

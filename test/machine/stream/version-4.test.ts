@@ -16,6 +16,11 @@ test('only records with fields unknown to ad8c9e0 need version 4', () => {
   const change = { action: 'set', name: 'billing' };
   assert.equal(recordNeedsVersion4({ kind: 'group', payload: encodeContent(change) }), false);
   assert.equal(recordNeedsVersion4({ kind: 'group', payload: encodeContent({ ...change, isPaused: true }) }), true);
+  const webhooks = [{ timeoutMs: 1 }, { headers: { a: 'b' } }, { uniqueIds: true }];
+  assert.deepEqual(
+    webhooks.map((webhook) => recordNeedsVersion4({ kind: 'group', payload: encodeContent({ ...change, webhook }) })),
+    [false, true, true],
+  );
   assert.equal(recordNeedsVersion4({ kind: 'events', payload: progress({ position: 1 }) }), false);
   assert.equal(recordNeedsVersion4({ kind: 'events', payload: progress({ deferred: [['/a', 1]] }) }), true);
 });
