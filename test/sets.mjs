@@ -73,6 +73,8 @@ export const LONG = [
   'test/package/anywhere.test.ts',
   'test/package/client.test.ts',
   'test/package/guides.test.ts',
+  'test/package/http-tools.test.ts',
+  'test/package/newest-node.test.ts',
   'test/package/install.test.ts',
   'test/package/python.test.ts',
   'test/sim/coverage.test.ts',

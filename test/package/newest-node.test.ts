@@ -1,0 +1,98 @@
+/** Behavior that depends on the version of Node.js. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { before, test } from 'node:test';
+import { type Cluster, withCluster } from '../support/processes/cluster.js';
+import type { ClusterNode } from '../support/processes/cluster-node.js';
+import { COMMAND, CommandProcess, ROOT } from '../support/processes/command-process.js';
+import { run } from './packed-package.js';
+import { projectWith } from './tools.js';
+
+const NEWEST = '26.15.1';
+/** Its zstd decoder stops after one frame and accepts truncated input. */
+const EARLY_ZSTD = '22.24.0';
+
+let folder = '';
+before(async () => {
+  const packageOf = (version: string) => `node-${version}@npm:node-${process.platform}-${process.arch}@${version}`;
+  folder = await projectWith([NEWEST, EARLY_ZSTD].map(packageOf));
+});
+
+const binaryOf = (version: string): string => join(folder, 'node_modules', `node-${version}`, 'bin/node');
+
+async function startOn(version: string, cluster: Cluster): Promise<void> {
+  for (const node of cluster.nodes) Object.assign(node, { runtime: binaryOf(version), program: [COMMAND] });
+  await cluster.start();
+}
+
+/** The exit code of the Dockerfile's health check. */
+async function healthOf({ port }: ClusterNode): Promise<number | null> {
+  const [, command = ''] = /^HEALTHCHECK .*\n +CMD (.*)/m.exec(readFileSync(join(ROOT, 'Dockerfile'), 'utf8')) ?? [];
+  const env = { FLOTILLA_SERVER_HTTP_PORT: String(port + 1000) };
+  return (await new CommandProcess(binaryOf(NEWEST), JSON.parse(command).slice(1), { env }).result()).code;
+}
+
+async function certificateFor(address: string): Promise<{ readonly certificate: string; readonly key: string }> {
+  const [certificate, key] = [join(folder, `${address}.pem`), join(folder, `${address}.key`)];
+  const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=own'.split(' ');
+  await run('openssl', [...request, '-addext', `subjectAltName=IP:${address}`, '-out', certificate, '-keyout', key]);
+  return { certificate, key };
+}
+
+test(
+  `a secured cluster serves clients and survives a failure on Node.js ${NEWEST}`,
+  withCluster({ isSecure: true }, async (cluster) => {
+    const [own, misnamed] = [await certificateFor('127.0.0.1'), await certificateFor('127.0.0.2')];
+    const shownBy = ({ actor }: ClusterNode) => (actor === 3 ? misnamed : own);
+    for (const node of cluster.nodes)
+      node.environment = {
+        FLOTILLA_SERVER_TLS_CERT: shownBy(node).certificate,
+        FLOTILLA_SERVER_TLS_KEY: shownBy(node).key,
+      };
+    await startOn(NEWEST, cluster);
+    const { access } = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
+    const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'], streams: [], namespaces: [] }]);
+    const command = (node: ClusterNode, ...args: string[]) => {
+      const connection = ['-H', node.address, '--ca', shownBy(node).certificate, '--api-key', secret];
+      return new CommandProcess(binaryOf(NEWEST), [COMMAND, ...args, ...connection]).result();
+    };
+    const refused = await command(cluster.node(3), 'consume');
+    assert.match(refused.stderr, /127\.0\.0\.1 is not in the cert's list/);
+
+    assert.equal(await healthOf(cluster.node(3)), 0);
+    await cluster.node(3).kill();
+    assert.equal(await healthOf(cluster.node(3)), 1);
+    await cluster.leader();
+    const produced = await command(cluster.node(1), 'produce', '-n', '/a', '-d', 'hello');
+    assert.deepEqual([produced.code, produced.stderr], [0, '']);
+    assert.match((await command(cluster.node(2), 'consume')).stdout, /hello/);
+  }),
+);
+
+const COMPRESS = `
+const line = () => JSON.stringify({ namespace: '/a', data: crypto.randomUUID().repeat(20) }) + '\\n';
+zlib.zstdCompressSync(Array.from({ length: 500 }, line).join('')).toString('base64')`;
+
+for (const version of [EARLY_ZSTD, NEWEST])
+  test(
+    `a zstd body is taken whole or refused whole on Node.js ${version}`,
+    withCluster({ nodes: 1 }, async (cluster) => {
+      await startOn(version, cluster);
+      const node = cluster.node(1);
+      const frame = Buffer.from((await run(binaryOf(version), ['--print', COMPRESS])).stdout, 'base64');
+      const skippable = Buffer.from('502a4d1801000000ff', 'hex');
+      // A raw block with a complete line, which is not marked as the last block.
+      const unfinished = Buffer.concat([Buffer.from('28b52ffd0058980000', 'hex'), Buffer.from('{"namespace":"/a"}\n')]);
+      const post = async (...parts: Buffer[]): Promise<string> => {
+        const headers = { 'content-type': 'application/x-ndjson', 'content-encoding': 'zstd' };
+        const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
+        return await (await fetch(url, { method: 'POST', headers, body: Buffer.concat(parts) })).text();
+      };
+      for (const parts of [[unfinished], [frame, frame.subarray(0, -1)], [frame, Buffer.from('more')]])
+        assert.match(await post(...parts), /"status":400.*does not match its content-encoding/);
+      assert.match(await post(skippable, frame, skippable, frame), /"count":1000/);
+      assert.equal((await node.dump()).length, 1000);
+      assert.equal(await healthOf(node), 0);
+    }),
+  );
