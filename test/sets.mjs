@@ -42,6 +42,7 @@ export const LONG = [
   'test/cluster/faults/partition.test.ts',
   'test/cluster/auth/permissions.test.ts',
   'test/cluster/faults/power-cut.test.ts',
+  'test/cluster/faults/quarantine.test.ts',
   'test/cluster/produce/producers.test.ts',
   'test/cluster/operations/lost-majority.test.ts',
   'test/cluster/operations/recover.test.ts',

@@ -175,7 +175,7 @@ function toJson(node: NodeStatus): Record<string, unknown> {
   const { actorId, address, role, term, commitIndex, lastIndex, lag, reachable } = node;
   const { streams, ledStreams, leaderlessStreams, storedBytes, drained, away } = node;
   const ofStreams = { streams, ledStreams, leaderlessStreams, storedBytes };
-  const state = { reachable, drained, away };
+  const state = { reachable, drained, away, quarantinedReplicas: node.quarantinedReplicas };
   return { actorId, address, role: role ?? null, term, commitIndex, lastIndex, lag, ...ofStreams, ...state };
 }
 
@@ -208,7 +208,14 @@ export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string 
   });
   const [header = '', ...lines] = alignedLines([HEADER, ...rows]);
   const styled = lines.map((line, position) => (colours ? colour(nodes[position], line) : line));
-  return `${[header, ...styled].join('\n')}\n`;
+  return `${[header, ...styled, ...nodes.flatMap(quarantineLines)].join('\n')}\n`;
+}
+
+function quarantineLines({ actorId, quarantinedReplicas = [] }: NodeStatus): string[] {
+  return quarantinedReplicas.map(({ stream, group, state, path }) => {
+    const name = stream === '' ? `Raft group ${group}` : `stream "${stream}"`;
+    return `actor ${actorId} quarantined its replica of ${name} in ${path} (replacement: ${state})`;
+  });
 }
 
 function colour(node: NodeStatus | undefined, line: string): string {

@@ -3,6 +3,7 @@ export type Outcome =
   | 'went on'
   | 'rebuilt a segment'
   | 'began anew'
+  | 'replaced the replica'
   | 'refused to start'
   | 'refused a range'
   | 'served right'
@@ -24,7 +25,7 @@ export class Table {
     this.rows.push(row);
     const { name, outcome, note, durationMs } = row;
     process.stdout.write(
-      `${outcome.padEnd(17)}  ${name}${note === '' ? '' : `: ${note}`}, ${(durationMs / 1000).toFixed(1)} s\n`,
+      `${outcome.padEnd(20)}  ${name}${note === '' ? '' : `: ${note}`}, ${(durationMs / 1000).toFixed(1)} s\n`,
     );
   }
 

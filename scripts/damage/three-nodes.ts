@@ -98,6 +98,7 @@ class Round {
     if (applied !== 'damaged') return 'no damage';
     const log = readFileSync(node.logPath, 'utf8').slice(logBegin);
     if (log.includes('rejoining the cluster')) return 'began anew';
+    if (log.includes('was quarantined')) return 'replaced the replica';
     return log.includes('was rebuilt') ? 'rebuilt a segment' : 'went on';
   }
 
@@ -190,9 +191,9 @@ class Round {
 
   private async votes(node: ClusterNode): Promise<boolean> {
     assert.ok(node.running, `node ${node.actor} has ended\n${node.lastLogLines()}`);
-    const role = (await node.status())?.role;
+    const { role, quarantinedReplicas = [] } = (await node.status()) ?? {};
     const isVoter = role === proto.NodeRole.LEADER || role === proto.NodeRole.FOLLOWER;
-    return isVoter && (await node.readiness())?.status === 200;
+    return isVoter && quarantinedReplicas.length === 0 && (await node.readiness())?.status === 200;
   }
 
   /** From the first moment on, whatever the node gives out as confirmed must be all that was acknowledged. */

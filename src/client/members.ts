@@ -32,6 +32,24 @@ export interface NodeStatus {
   readonly drained: boolean;
   /** True if the member was unreachable long enough for its replicas to move to other members. */
   readonly away: boolean;
+  /** Absent if the node has none. */
+  readonly quarantinedReplicas?: readonly QuarantinedReplica[];
+}
+
+/** A corrupt replica whose replacement does not vote yet. */
+export interface QuarantinedReplica {
+  /** Empty for the cluster metadata, or if the node does not know the name yet. */
+  readonly stream: string;
+  /** The Raft group. Group 0 holds the cluster metadata. */
+  readonly group: number;
+  /** `waiting` until a majority admits the replacement, then `catching-up`. */
+  readonly state: string;
+  /** The corruption that was found. */
+  readonly reason: string;
+  /** The directory on the node that holds the quarantined files. */
+  readonly path: string;
+  /** Unix time in milliseconds when the replica was quarantined. */
+  readonly sinceMs: number;
 }
 
 const ROLES: Readonly<Record<proto.NodeRole, NodeStatus['role']>> = {
@@ -42,8 +60,8 @@ const ROLES: Readonly<Record<proto.NodeRole, NodeStatus['role']>> = {
   [proto.NodeRole.LEARNER]: 'learner',
 };
 
-export function nodeStatusFrom(message: proto.NodeStatus): NodeStatus {
-  return { ...message, role: ROLES[message.role] };
+export function nodeStatusFrom({ quarantinedReplicas, ...message }: proto.NodeStatus): NodeStatus {
+  return { ...message, role: ROLES[message.role], ...(quarantinedReplicas.length > 0 && { quarantinedReplicas }) };
 }
 
 /** A change in a stream's placement. */

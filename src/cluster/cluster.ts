@@ -15,7 +15,7 @@ import {
   type Balancing,
   type CatalogueEntry,
   type ClusterCommand,
-  type ClusterMachine,
+  ClusterMachine,
   type ClusterState,
   clusterCommand,
   type DrainedMember,
@@ -35,6 +35,8 @@ export const CLUSTER_GROUP = groupId(0);
 export const CLUSTER_GROUP_NAME = '';
 
 const ACTIVATION_WAIT_MS = 2000;
+
+const UNKNOWN_STATE = ClusterMachine.initial().state;
 
 export interface ClusterOptions {
   /** It has not begun. */
@@ -64,9 +66,12 @@ export class Cluster {
     group.listen({ turned: () => this.notice() });
   }
 
-  /** What has taken effect on this node: another object after each change. */
+  /**
+   * The applied state, which is a new object after each change. It is empty while a replacement replica replays the
+   * log, because old states would bring back revoked keys and removed members.
+   */
   get state(): ClusterState {
-    return this.group.state.machine.state;
+    return this.group.members.isAdmitted ? this.group.state.machine.state : UNKNOWN_STATE;
   }
 
   /** Whether this node knows that a cluster version is active. Once true, it stays true. */

@@ -1,5 +1,6 @@
 export { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Cluster } from './cluster.js';
 export { nextCommand, type Speaker } from './cluster-reconciler.js';
 export { changesOf } from './membership-reconciler.js';
-export { MACHINES, missingGroups, Replication, type ReplicationOptions } from './replication.js';
+export { NO_MEMBERS } from './replica-reconciler.js';
+export { ClusterReplicaLost, MACHINES, missingGroups, Replication, type ReplicationOptions } from './replication.js';
 export { SetAsideWatch } from './set-aside-watch.js';

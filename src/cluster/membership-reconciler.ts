@@ -1,6 +1,6 @@
 import { type ActorId, type GroupId, LIMITS, type Seat, sameSeat } from '../base/index.js';
 import { type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { changeConfiguration, isJoint, isQuorum } from '../raft/index.js';
+import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.js';
 import type { Clock, Logger } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
@@ -66,6 +66,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
 
   protected override async step(): Promise<StepOutcome> {
     const { group, cluster, copying, clock } = this.options;
+    if (group.members.ids.replaced.length > 0) return await this.removeReplaced();
+    for (const actor of group.members.ids.takeUnlisted()) await this.readmitLeaving(actor);
     if (this.changes.length === 0) return 'nothing';
     if (await this.tryHandOver()) return 'later';
     if (this.targets.length > 0 && !copying.admits(this)) return 'later';
@@ -74,15 +76,34 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
     const letGo = await this.seatsLetGo();
     const { changes } = this;
-    if (changes.length === 0) return 'done';
+    if (changes.length === 0 || group.members.ids.replaced.length > 0) return 'done';
     const next = changes.find(
       (change) =>
         (change.to !== 'removed' || letGo.some((seat) => sameSeat(seat, change.seat))) && this.isPossible(change),
     );
     if (next === undefined) return 'later';
     const { seat, to } = next;
-    await group.members.change([{ actor: seat.actor, to }], to === 'removed' ? [] : [seat]);
+    await group.members.change(
+      [{ actor: seat.actor, to }],
+      to === 'removed' ? [] : [group.members.ids.currentOn(seat)],
+    );
     return 'done';
+  }
+
+  /** A quarantined replica never responds again, so its removal cannot cost a majority and waits for nothing. */
+  private async removeReplaced(): Promise<StepOutcome> {
+    const { members } = this.options.group;
+    await members.change(members.ids.replaced.map(({ actor }) => ({ actor, to: 'removed' })));
+    return 'done';
+  }
+
+  /** A departing member that lost its replica of group 0 needs a new one to hand its streams over. */
+  private async readmitLeaving(actor: ActorId): Promise<void> {
+    const { group, cluster, isLetGo } = this.options;
+    const member = cluster.state.members.find((each) => each.actor === actor && each.isLeaving === true);
+    if (member === undefined || isLetGo === undefined || (await isLetGo(member))) return;
+    if (isMember(group.membership, actor)) return;
+    await group.members.change([{ actor, to: 'learner' }], [group.members.ids.currentOn(member)]);
   }
 
   get targets(): readonly ActorId[] {

@@ -8,7 +8,7 @@ import { CLUSTER_GROUP } from './cluster.js';
 import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
 /** A group that has no members yet: it learns them from the log. */
-const NO_MEMBERS: Membership = { voters: [], outgoing: [], learners: [], members: [] };
+export const NO_MEMBERS: Membership = { voters: [], outgoing: [], learners: [], members: [] };
 
 export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
@@ -43,9 +43,10 @@ export class ReplicaReconciler extends ReconcilingLoop {
   protected override async step(): Promise<StepOutcome> {
     const { cluster, storage, isLetGo, begin, onFatal } = this.options;
     try {
-      const kept = [...storage.groups(), ...storage.retiredGroups()];
+      const kept = [...storage.groups(), ...storage.retiredGroups(), ...(storage.quarantine?.notes.keys() ?? [])];
       for (const group of leftOver(cluster.state, kept)) await this.remove(group);
       for (const { group } of this.stored) if (!this.retiring.has(group)) begin(group);
+      for (const group of this.unwanted) this.options.end(group);
       for (const group of this.retiring) await this.retire(group);
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // This node may lag behind: a stream that was deleted must not begin anew.
@@ -70,6 +71,15 @@ export class ReplicaReconciler extends ReconcilingLoop {
     );
   }
 
+  /** Quarantined replicas that need no replacement, because their streams have moved away. */
+  private get unwanted(): readonly GroupId[] {
+    const { cluster, storage, self } = this.options;
+    return [...(storage.quarantine?.notes.keys() ?? [])].filter((group) => {
+      const entry = streamOf(cluster.state, group);
+      return entry !== undefined && !isHeldBy(entry, self.actor) && !storage.groups().includes(group);
+    });
+  }
+
   /** Also those that this node has restored, from the moment on at which they can be used. */
   private get stored(): readonly CatalogueEntry[] {
     const { cluster, storage } = this.options;
@@ -89,13 +99,15 @@ export class ReplicaReconciler extends ReconcilingLoop {
   }
 
   private async make({ group, incarnation, placement }: CatalogueEntry): Promise<void> {
-    const { storage, self, begin } = this.options;
+    const { storage, self, begin, end } = this.options;
     await storage.createGroup({
       group,
       incarnation,
       machine: STREAM_KIND.name,
-      membership: membershipFor(self, placement),
+      membership: storage.quarantine?.notes.has(group) ? NO_MEMBERS : membershipFor(self, placement),
     });
+    // A quarantined replica stays registered, though stopped, until its replacement exists.
+    end(group);
     begin(group);
   }
 
@@ -103,7 +115,8 @@ export class ReplicaReconciler extends ReconcilingLoop {
     const { storage, end } = this.options;
     this.retiring.add(group);
     end(group);
-    await storage.retireGroup(group);
+    // It may have been quarantined since.
+    if (storage.groups().includes(group)) await storage.retireGroup(group);
     this.retiring.delete(group);
   }
 

@@ -1,4 +1,4 @@
-import { type ActorId, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import {
   type CatalogueEntry,
@@ -26,6 +26,7 @@ import { LeaderReconciler } from './leader-reconciler.js';
 import { haveLetGo, isNamedIn } from './letting-go.js';
 import { Copying, MembershipReconciler } from './membership-reconciler.js';
 import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
+import { RejoinReconciler } from './rejoin-reconciler.js';
 import { ReplicaReconciler } from './replica-reconciler.js';
 
 /** The kinds of state machine that a node's groups run, by the names that stand in their files. */
@@ -34,6 +35,13 @@ export const MACHINES = { [CLUSTER_KIND.name]: CLUSTER_KIND, [STREAM_KIND.name]:
 /** Every member has the group of the cluster and that of `default` from its first day on: those that are not stored. */
 export function missingGroups(stored: readonly GroupId[]): GroupId[] {
   return [CLUSTER_GROUP, DEFAULT_GROUP].filter((group) => !stored.includes(group));
+}
+
+/** The replica of group 0 was quarantined while the node ran. All components use it, so the node must reopen. */
+export class ClusterReplicaLost extends FlotillaError {
+  constructor(damage: FlotillaError) {
+    super('DATA_LOSS', damage.message, { cause: damage });
+  }
 }
 
 export interface ReplicationOptions extends Omit<GroupHostOptions, 'self' | 'instance'> {
@@ -72,6 +80,7 @@ interface Reconcilers {
   readonly away: AwayReconciler;
   readonly replicas: ReplicaReconciler;
   readonly leaders: LeaderReconciler;
+  readonly rejoin: RejoinReconciler;
   /** Of each group that the node has. */
   readonly memberships: Map<GroupId, MembershipReconciler>;
   readonly membershipOf: (group: StreamGroup) => MembershipReconciler;
@@ -89,10 +98,10 @@ export class Replication {
   private reconcilers: Reconcilers | undefined;
 
   constructor(options: ReplicationOptions) {
-    const { self, storage, clock, hosted } = options;
+    const { self, storage, clock, onFatal } = options;
     this.options = options;
     this.groups = new GroupHost({ ...options, self: self.actor, instance: self.instance });
-    this.cluster = new Cluster({ group: this.groups.add(hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
+    this.cluster = new Cluster({ group: this.groups.add(this.hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
     this.streams = new StreamHost({ ...options, groups: this.groups });
     // Streams go on without a leader of the cluster. Only a stream of which a crash has made this node forget waits for
     // the catalogue, which has its first settings.
@@ -102,6 +111,18 @@ export class Replication {
       const isKnown = entry === undefined ? state.clusterId === '' : entry.restoredBy === undefined;
       if (group !== CLUSTER_GROUP && isKnown) this.streams.add(this.hostedStream(group));
     }
+    storage.quarantine?.listen({
+      stop: (group) => {
+        this.reconcilers?.memberships.get(group)?.stop();
+        this.groups.group(group)?.stop();
+      },
+      gone: (group, damage) => {
+        this.groups.group(group)?.stop();
+        if (group === CLUSTER_GROUP) onFatal(new ClusterReplicaLost(damage));
+        this.reconcilers?.replicas.check();
+        this.reconcilers?.rejoin.check();
+      },
+    });
   }
 
   /** Takes part in all groups from now on. */
@@ -250,8 +271,8 @@ export class Replication {
 
   private get allReconcilers(): readonly ReconcilingLoop[] {
     if (this.reconcilers === undefined) return [];
-    const { cluster, away, replicas, leaders, memberships } = this.reconcilers;
-    return [cluster, away, ...memberships.values(), replicas, leaders];
+    const { cluster, away, replicas, leaders, rejoin, memberships } = this.reconcilers;
+    return [cluster, away, ...memberships.values(), replicas, leaders, rejoin];
   }
 
   private reconcilersOf(options: ReconcilingOptions): Reconcilers {
@@ -287,6 +308,13 @@ export class Replication {
         onFatal,
       }),
       leaders: new LeaderReconciler({ ...shared, self, groups }),
+      rejoin: new RejoinReconciler({
+        ...shared,
+        quarantine: storage.quarantine,
+        replicaOf: (group) => (group === CLUSTER_GROUP ? cluster.group : streams.get(group)?.group),
+        peers: () => links.callers().map(({ actor }) => actor),
+        onFatal,
+      }),
       memberships: new Map([[CLUSTER_GROUP, new MembershipReconciler({ ...shared, group: cluster.group, isLetGo })]]),
       membershipOf: (group) => new MembershipReconciler({ ...shared, group }),
     };
@@ -308,8 +336,16 @@ export class Replication {
     this.streams.remove(group);
   }
 
+  private hosted(group: GroupId): HostedStream {
+    const { hosted, storage, onFatal } = this.options;
+    const onFailure = (error: unknown): void => {
+      if (storage.quarantine?.contain(group, error) !== true) onFatal(error);
+    };
+    return { ...hosted(group), onFatal: onFailure };
+  }
+
   private hostedStream(group: GroupId): HostedStream {
     const { initialSettings } = streamOf(this.cluster.state, group) ?? {};
-    return { ...this.options.hosted(group), ...(initialSettings === undefined ? {} : { initialSettings }) };
+    return { ...this.hosted(group), ...(initialSettings === undefined ? {} : { initialSettings }) };
   }
 }

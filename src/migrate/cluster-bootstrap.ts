@@ -4,7 +4,7 @@ import type { Cluster } from '../cluster/index.js';
 import { UNPINNED } from '../machine/cluster/index.js';
 import { LEGACY_RULES_END } from '../machine/stream/index.js';
 import { MigratedKeys } from '../peer/index.js';
-import type { Logger } from '../raft-group/index.js';
+import type { Logger, RecoveredGroup } from '../raft-group/index.js';
 import type { NodeDirectory } from '../storage/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import { NodeKey } from '../wire/index.js';
@@ -18,6 +18,8 @@ export interface ClusterBootstrapOptions {
   readonly clusterId: string;
   /** Instances that the log of the default stream has removed. */
   readonly removed: readonly string[];
+  /** This node's replica of group 0. A replacement gets its state from the leader instead. */
+  readonly recovered: Pick<RecoveredGroup, 'replica'>;
   readonly logger: Logger;
   readonly onFatal: (error: unknown) => void;
 }
@@ -51,7 +53,7 @@ export class ClusterBootstrap {
         ...Object.fromEntries(this.former.map((each) => [each, UNPINNED])),
         ...(isMigrated && { [instance]: NodeKey.fromSecret(secret).instance }),
       },
-      self: isMigrated ? instance : undefined,
+      self: isMigrated && options.recovered.replica === undefined ? instance : undefined,
       onChange: (pins) => void directory.known.pin(pins).catch(onFatal),
     });
   }

@@ -1,29 +1,21 @@
 import { randomInt } from 'node:crypto';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present, type Seat } from '../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Replication, SetAsideWatch } from '../cluster/index.js';
+import { CLUSTER_GROUP, Replication, SetAsideWatch } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import {
-  type CatalogueEntry,
-  CLUSTER_KIND,
-  ClusterMachine,
-  type ClusterState,
-  isHeldBy,
-  streamOf,
-} from '../machine/cluster/index.js';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { VERSION_4 } from '../machine/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
 import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
-import { systemClock } from '../raft-group/index.js';
+import { type HostedGroup, systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
 import { type LevelStorage, type NodeDirectory, type SpaceGuard, setAsideFolders } from '../storage/index.js';
-import { DEFAULT_GROUP, type HostedStream, incarnationOf, inTurns, ReadTurns, type Stream } from '../stream/index.js';
+import { DEFAULT_GROUP, type HostedStream, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey, type VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
-import { instancesBefore, KnownCluster } from './known-cluster.js';
+import { instancesBefore, KnownCluster, storedState } from './known-cluster.js';
 import type { NodeSecurity } from './node-security.js';
 import {
   countedEvents,
@@ -33,6 +25,7 @@ import {
   observeStream,
   tellIgnoredRetention,
 } from './observers.js';
+import { QuarantinedReplicas } from './quarantined-replicas.js';
 import type { SpokenVersions } from './spoken-versions.js';
 import { VERSION } from './version.js';
 
@@ -66,20 +59,6 @@ export interface ClusterMemberOptions extends Omit<NodeParts, 'versions' | 'secu
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Makes the groups, then the node a member of its cluster, unless a start before this one has done so. */
-export async function joinCluster({ storage, directory }: NodeParts, self: Member, founded: Founded): Promise<void> {
-  const { clusterId, membership } = founded;
-  if (directory.identity.clusterId !== undefined) return;
-  const create = async (group: GroupId, name: string, machine: string): Promise<void> => {
-    await storage.createGroup({ group, incarnation: incarnationOf(clusterId, name), machine, membership });
-  };
-  await create(CLUSTER_GROUP, CLUSTER_GROUP_NAME, CLUSTER_KIND.name);
-  await create(DEFAULT_GROUP, DEFAULT_STREAM, STREAM_KIND.name);
-  await directory.follow(clusterId, self, founded);
-  if (founded.migratedKeys !== undefined) await directory.known.pin(founded.migratedKeys);
-  await directory.joinCluster(clusterId);
-}
-
 /**
  * A node in its cluster: its links to the others, its part in each group, and what it knows of the members. The groups
  * are stored here already; nothing is dialled or decided before {@link start}.
@@ -87,6 +66,7 @@ export async function joinCluster({ storage, directory }: NodeParts, self: Membe
 export class ClusterMember {
   readonly links: PeerLinks;
   readonly replication: Replication;
+  readonly quarantined: QuarantinedReplicas;
   private readonly options: ClusterMemberOptions;
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
@@ -100,13 +80,13 @@ export class ClusterMember {
     const { secret, bootCounter, boots } = directory.identity;
     const { clusterId } = founded;
     const { recovered } = storage.group(CLUSTER_GROUP);
-    const stored = ClusterMachine.decode(recovered.state).state;
+    const stored = storedState(recovered);
     const known = new KnownCluster(self, toldOf(options));
     known.follow(stored);
     versions.follow(stored.activeVersion);
     const logger = logging.logger('peer');
     const removed = instancesBefore(storage.group(DEFAULT_GROUP).recovered);
-    const bootstrap = new ClusterBootstrap({ directory, clusterId, removed, logger, onFatal });
+    const bootstrap = new ClusterBootstrap({ directory, clusterId, removed, recovered, logger, onFatal });
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
     const checks = new ReadTurns(systemClock);
     const links: PeerLinks = new PeerLinks({
@@ -146,6 +126,7 @@ export class ClusterMember {
     this.bootstrap = bootstrap;
     this.links = links;
     this.replication = replication;
+    this.quarantined = new QuarantinedReplicas(storage.quarantine, replication);
     this.discovery = new PeerDiscovery({
       linked: () =>
         known.members.filter((member) => links.isLinkedWith(member)).map((member) => links.located(member).address),
@@ -176,10 +157,16 @@ export class ClusterMember {
     return this.options.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
   }
 
+  /** The node is ready once this Raft group has a leader. A quarantined `default` must not hold up other streams. */
+  get readinessGroup(): HostedGroup {
+    return this.quarantined.has(DEFAULT_GROUP) ? this.replication.cluster.group : this.stream.group;
+  }
+
   /** Why this node knows no leader of the stream `default`, in sentences for people; none where it does. */
   reasonsLeaderless(): string[] {
     const { self } = this.options;
-    const { leader, membership } = this.stream.group;
+    const { leader, membership } = this.readinessGroup;
+    if (!this.replication.cluster.group.members.isAdmitted) return ['this node is refetching the cluster metadata'];
     if (this.replication.cluster.group.members.hasLeft) return [REMOVED];
     if (leader !== undefined) return this.isMigrating ? ['the cluster is finishing its migration'] : [];
     const links = this.links.states();
@@ -199,6 +186,7 @@ export class ClusterMember {
     return [
       ...this.replication.groups.clockWarnings,
       ...this.ignoredPeers,
+      ...this.quarantined.warnings,
       ...this.leaderlessStreams,
       ...(this.setAside?.warnings ?? []),
     ];
@@ -208,7 +196,9 @@ export class ClusterMember {
   private get leaderlessStreams(): string[] {
     const { streams, cluster } = this.replication;
     const names = [...streams.all]
-      .filter(({ group }) => group.leader === undefined && group.id !== DEFAULT_GROUP)
+      .filter(
+        ({ group }) => group.leader === undefined && group.id !== DEFAULT_GROUP && !this.quarantined.has(group.id),
+      )
       .map(({ group }) => streamOf(cluster.state, group.id)?.name ?? `of group ${group.id}`);
     if (names.length === 0) return [];
     const named = names.slice(0, LIMITS.streamsInWarning);
@@ -235,7 +225,7 @@ export class ClusterMember {
   /** See `Streams` of src/service. */
   findStream(name: string): Stream | undefined {
     // Before the catalogue has any.
-    if (name === DEFAULT_STREAM) return this.stream;
+    if (name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP)) return this.stream;
     const { replication, options } = this;
     const stream = replication.streamNamed(name);
     const entry = replication.cluster.streamNamed(name);
@@ -245,7 +235,9 @@ export class ClusterMember {
         `stream "${entry.name}" is being restored by actor ${entry.restoredBy}; ` +
           'nothing was done. If the restore was interrupted, run it again or delete the stream',
       );
-    if (entry === undefined || isServedBy(stream, entry, options.self.actor)) return stream;
+    if (entry === undefined) return stream;
+    if (this.quarantined.has(entry.group)) this.quarantined.requireOtherCopy(entry);
+    else if (isServedBy(stream, entry, options.self.actor)) return stream;
     throw this.elsewhere(entry);
   }
 

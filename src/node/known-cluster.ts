@@ -1,6 +1,6 @@
 import type { Member, Seat, Voucher } from '../base/index.js';
-import type { ClusterState } from '../machine/cluster/index.js';
-import type { RecoveredGroup } from '../raft-group/index.js';
+import { ClusterMachine, type ClusterState } from '../machine/cluster/index.js';
+import { isAdmitted, type RecoveredGroup } from '../raft-group/index.js';
 import type { IndexedMembership } from '../wire/index.js';
 
 /** What a node knows of its cluster's members: by group 0, and until that tells, by what it was told when it joined. */
@@ -52,4 +52,9 @@ export function instancesBefore({ memberships, commitIndex }: RecoveredGroup): s
   const committed = memberships.filter(({ index }) => index <= commitIndex);
   const since = new Set(memberships.slice(committed.length - 1).flatMap(instancesOf));
   return committed.flatMap(instancesOf).filter((instance) => !since.has(instance));
+}
+
+/** The cluster state at startup. Like `Cluster.state`, it is empty until a replacement replica has been admitted. */
+export function storedState(recovered: RecoveredGroup): ClusterState {
+  return (isAdmitted(recovered) ? ClusterMachine.decode(recovered.state) : ClusterMachine.initial()).state;
 }

@@ -42,14 +42,15 @@ export class MemberReadiness {
   private get obstacles(): string[] {
     const leaderless = this.member.reasonsLeaderless();
     if (leaderless.length > 0) return leaderless;
-    const { stream, links, replication } = this.member;
+    const { stream, links, replication, readinessGroup, quarantined } = this.member;
     const { cluster } = replication;
     if (cluster.group.leader === undefined) return ['no leader is known for the cluster metadata'];
-    for (const { leader, self } of [cluster.group, stream.group]) {
+    for (const { leader, self } of [cluster.group, readinessGroup]) {
       if (leader !== undefined && leader !== self && !links.canForwardTo(leader))
         return [`the link to the leader, actor ${leader}, is down`];
     }
     if (cluster.state.clusterId === '') return ['the cluster is creating its catalogue'];
+    if (quarantined.has(stream.group.id)) return [];
     return stream.state.settings === undefined ? ['the settings of the default stream are not in effect yet'] : [];
   }
 }

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
-import { MACHINES, missingGroups } from '../cluster/index.js';
+import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
 import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../migrate/index.js';
 import { systemClock } from '../raft-group/index.js';
 import {
@@ -21,6 +21,7 @@ import type { ServerConfig } from './config/index.js';
 import { FlotillaNode } from './node.js';
 import { nodeSecurityOf } from './node-security.js';
 import { observeHealing } from './observers.js';
+import { quarantinePolicy } from './quarantined-replicas.js';
 import { Watchdog } from './watchdog.js';
 
 /** A handle to a running node. */
@@ -194,6 +195,7 @@ class NodeSupervisor {
     try {
       const storage = await this.openSoundStorage({
         onFailure: (error) => run.node?.fail(error),
+        quarantine: quarantinePolicy(directory, this.parts.metrics, logging.logger('storage')),
         isDiskOk: () => run.space?.pressure === 'ok',
         spareBytes: () => (run.space === undefined ? 0 : run.space.freeBytes - run.space.thresholdBytes),
         // A node that joins makes its first two groups whatever the disk says.
@@ -236,19 +238,20 @@ class NodeSupervisor {
 
   private ended(outcome: { readonly error?: unknown }): void {
     const { error } = outcome;
-    if (this.stopping || !(error instanceof FlotillaError) || error.code !== 'ROLLED_BACK') this.settle(outcome);
+    const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
+    if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
     else this.beginning = this.beginAnew(error).catch((failure: unknown) => this.settle({ error: failure }));
   }
 
   private async beginAnew(why: FlotillaError): Promise<void> {
     await this.abandon();
-    await this.setAside(why);
+    if (why.code === 'ROLLED_BACK') await this.setAside(why);
     await this.begin();
   }
 
-  /** Damage that bars voting is found here; where others have the data, the node begins anew. */
+  /** If corruption cannot be confined to single replicas, a node with peers resyncs all its data. */
   private async openSoundStorage(
-    hooks: Pick<StorageOptions, 'onFailure' | 'isDiskOk' | 'hasSpaceFor' | 'spareBytes'>,
+    hooks: Pick<StorageOptions, 'quarantine' | 'onFailure' | 'isDiskOk' | 'hasSpaceFor' | 'spareBytes'>,
   ): Promise<LevelStorage> {
     const { directory, metrics, logging } = this.parts;
     const { segmentBytes } = this;
@@ -256,11 +259,7 @@ class NodeSupervisor {
     const disk = ballastedDisk(nodeDisk, this.ballast);
     const options = { ...hooks, directory, clock: systemClock, machines: MACHINES, disk, segmentBytes, observer };
     try {
-      const storage = await openStorage(options);
-      const [missing] = directory.identity.clusterId === undefined ? [] : missingGroups(storage.groups());
-      if (missing === undefined) return storage;
-      await storage.close();
-      throw new FlotillaError('DATA_LOSS', `${directory.groupsPath}/${missing} is missing; every member requires it`);
+      return await openStorage(options);
     } catch (error) {
       if (!(error instanceof FlotillaError) || !barsVoting(error, directory)) throw error;
       await this.setAside(error);

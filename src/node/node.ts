@@ -1,5 +1,5 @@
 import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
-import { CLUSTER_GROUP } from '../cluster/index.js';
+import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
 import { VERSION_4 } from '../machine/index.js';
 import { Formation } from '../peer/index.js';
@@ -8,9 +8,10 @@ import { processBudget } from '../storage/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
 import { NodeKey, SPOKEN_VERSIONS, vouch } from '../wire/index.js';
 import { mirrorBudgets } from './budget-metrics.js';
-import { ClusterMember, joinCluster, type NodeParts, REMOVED } from './cluster-member.js';
+import { ClusterMember, type NodeParts, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { Doors, type Inside } from './doors.js';
+import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
 import { MemberReadiness } from './member-readiness.js';
 import { SpokenVersions } from './spoken-versions.js';
@@ -153,7 +154,9 @@ export class FlotillaNode implements Inside {
     }
     // What has a message for people is no defect of ours, and needs no stack.
     const fields = error instanceof FlotillaError ? { code: error.code, reason: error.message } : { error };
-    this.parts.logging.logger('node').error(fields, 'stopping the node because it cannot continue safely');
+    const logger = this.parts.logging.logger('node');
+    if (error instanceof ClusterReplicaLost) logger.warn(fields, 'reopening the node to refetch the cluster metadata');
+    else logger.error(fields, 'stopping the node because it cannot continue safely');
     this.end({ error });
   }
 
@@ -281,6 +284,7 @@ export class FlotillaNode implements Inside {
       stream: member?.stream,
       groups: [...(member?.replication.groups.all ?? [])],
       streams: [...(member?.replication.streams.all ?? [])],
+      quarantined: () => member?.quarantined.all ?? [],
       links: member?.links.states() ?? new Map(),
       isLinked: (seat) => member?.links.isLinkedWith(seat) === true,
       addressOf: (actor) => this.addressOf(actor),

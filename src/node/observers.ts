@@ -121,11 +121,12 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
 interface Mirrored {
   readonly replication: Replication;
   readonly links: PeerLinks;
+  readonly quarantined: { readonly all: readonly unknown[] };
 }
 
 /** Copies the state of a node in its cluster into the gauges at each scrape. */
 export function mirror(
-  { replication, links }: Mirrored,
+  { replication, links, quarantined }: Mirrored,
   space: SpaceGuard,
   metrics: Metrics,
   measuredStreams: number,
@@ -134,6 +135,7 @@ export function mirror(
   metrics.onCollect(() => {
     const groups = [...host.all];
     metrics.raftGroups.set(groups.length);
+    metrics.quarantinedReplicas.set(quarantined.all.length);
     metrics.cacheBytes.set(host.cachedBytes);
     metrics.quiescedGroups.set(groups.filter(({ isQuiesced }) => isQuiesced).length);
     metrics.clockSkew.reset();
@@ -218,7 +220,7 @@ export function observeHealing(metrics: Metrics, logger: Logger): HealingObserve
       metrics.damageFound.inc();
       logger.warn(
         { group, segment, reason: damage.message },
-        'a sealed segment is corrupt; the affected records will not be served',
+        'a segment is corrupt; the affected records will not be served',
       );
     },
     repaired: (group, segment, { from, to, fetched }) => {

@@ -14,7 +14,7 @@ import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
 import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../machine/cluster/index.js';
 import type { RecordKind } from '../machine/index.js';
 import { bootstrapCheckpoint } from '../migrate/index.js';
-import { isVoter } from '../raft/index.js';
+import { isVoter, type ReplicaSeat, replicaSeat } from '../raft/index.js';
 import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
@@ -47,8 +47,8 @@ export async function openFolder(
 }
 
 /** As the only member of its cluster. */
-export function aloneWith({ actor, instance }: Seat): Membership {
-  return { voters: [actor], outgoing: [], learners: [], members: [{ actor, instance }] };
+export function aloneWith(seat: ReplicaSeat): Membership {
+  return { voters: [seat.actor], outgoing: [], learners: [], members: [replicaSeat(seat, seat.replica)] };
 }
 
 /** The cluster that a node begins alone; its members and streams, until its own log says otherwise. */
@@ -69,7 +69,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
   try {
     for (const group of storage.groups()) {
       const log = storage.group(group);
-      const { hardState, tail, memberships } = log.recovered;
+      const { hardState, tail, memberships, replica } = log.recovered;
       if (isOnlyMember(latestOf(memberships), identity)) {
         log.noteCommitted(tail.index);
         continue;
@@ -87,7 +87,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
       }
       const next = { term: term(hardState.term + 1), vote: identity.actor };
       const before = group === CLUSTER_GROUP ? await clusterStateIn(log) : undefined;
-      const records = recordsOf(before, tail, identity, cluster, next.term);
+      const records = recordsOf(before, tail, replicaSeat(identity, replica), cluster, next.term);
       await storage.persist([{ group, hardState: next, records }]);
       log.noteCommitted(tailAfterAll(tail, records).index);
     }
@@ -103,7 +103,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
 function recordsOf(
   before: ClusterState | undefined,
   tail: LogTail,
-  identity: NodeIdentity,
+  seat: ReplicaSeat,
   cluster: NewCluster,
   newTerm: Term,
 ): LogRecord[] {
@@ -114,8 +114,8 @@ function recordsOf(
   };
   // Without a first record there is nothing to replace: the node founds its cluster when it starts.
   if (before !== undefined && before.clusterId !== '')
-    append('cluster', encodeContent(foundingOf(before, identity, cluster)));
-  append('configuration', encodeMembership(aloneWith(identity)));
+    append('cluster', encodeContent(foundingOf(before, seat, cluster)));
+  append('configuration', encodeMembership(aloneWith(seat)));
   return records;
 }
 

@@ -1,5 +1,5 @@
 import { type FlotillaError, LIMITS, type Member, present, type Seat } from '../base/index.js';
-import type { Message } from '../raft/index.js';
+import { isFromLeaderOrCandidate, type Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
 import type { Hello, LinkKind } from './hello.js';
 import { type OutboundOptions, OutboundStreams } from './outbound-streams.js';
@@ -226,24 +226,14 @@ export class Peer {
  * have promised, or acknowledged, what this one knows nothing of.
  */
 
-/** What leaders and candidates say. */
-const LEADING: ReadonlySet<Message['type']> = new Set([
-  'vote-request',
-  'append',
-  'heartbeat',
-  'snapshot',
-  'timeout-now',
-  'read-index-response',
-]);
-
 /** Whether a group may send this to the peer. `seat`: the node that the group's log means by the peer's actor id. */
-export function mayTell({ type }: Message, peer: Seat, seat: Seat | undefined): boolean {
-  return !LEADING.has(type) || !isStandIn(peer, seat);
+export function mayTell(message: Message, peer: Seat, seat: Seat | undefined): boolean {
+  return !isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
 }
 
 /** Whether a group may take this from the peer; `seat` as for {@link mayTell}. */
-export function mayHear({ type }: Message, peer: Seat, seat: Seat | undefined): boolean {
-  return LEADING.has(type) || !isStandIn(peer, seat);
+export function mayHear(message: Message, peer: Seat, seat: Seat | undefined): boolean {
+  return isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
 }
 
 function isStandIn({ instance }: Seat, seat: Seat | undefined): boolean {

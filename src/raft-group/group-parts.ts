@@ -7,6 +7,7 @@ import { AppliedState } from './log/applied-state.js';
 import { HotLog } from './log/hot-log.js';
 import type { CacheBudget } from './log/record-cache.js';
 import type { Clock, CommandTransport, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
+import { ReplicaIds } from './replica-ids.js';
 import { ReadIndexes } from './requests/read-indexes.js';
 import { IndexWaiters, RoleWaiters } from './requests/waiters.js';
 import type { Deadlines } from './time/deadlines.js';
@@ -45,6 +46,8 @@ export interface OwnOptions {
   readonly observer: GroupObserver;
   /** Payload of the no-op with which this node opens a term as leader. Default: empty. */
   readonly noOpPayload?: Uint8Array | undefined;
+  /** Overrides the node's handler for this group's failures. */
+  readonly onFatal?: (error: unknown) => void;
 }
 
 /** What runs on a group. */
@@ -61,7 +64,7 @@ export interface GroupOptions<C extends Command, M extends StateMachine> extends
 /** What the parts of one group work on together. */
 export interface GroupParts<C extends Command = never, M extends StateMachine = StateMachine>
   extends SharedOptions,
-    OwnOptions,
+    Omit<OwnOptions, 'onFatal'>,
     MachineOptions<C, M> {
   readonly core: RaftCore;
   readonly log: HotLog;
@@ -72,6 +75,7 @@ export interface GroupParts<C extends Command = never, M extends StateMachine = 
   readonly readIndexes: ReadIndexes;
   readonly committed: IndexWaiters;
   readonly roles: RoleWaiters;
+  readonly ids: ReplicaIds;
 }
 
 /** Makes them of what the storage has found. */
@@ -90,13 +94,15 @@ export function partsOf<C extends Command, M extends StateMachine>({
     configurations: recovered.memberships.map(({ index, membership }) => ({ index, configuration: membership })),
   });
   const log = new HotLog(stored, options.cache, options.observer);
-  const parts = { core, stored, log, inbox: new Inbox(), ...options };
+  const roles = new RoleWaiters();
+  const { group, transport } = options;
+  const ids = new ReplicaIds({ group, transport, core, own: recovered.replica, onWaiting: () => roles.wake() });
+  const parts = { core, stored, log, roles, ids, inbox: new Inbox(), ...options, transport: ids };
   return {
     time: new GroupTime(parts),
     state: new AppliedState<M>(parts),
     readIndexes: new ReadIndexes(parts, Math.floor(options.random() * 2 ** 40)),
     committed: new IndexWaiters(recovered.commitIndex),
-    roles: new RoleWaiters(),
     ...parts,
   };
 }

@@ -95,8 +95,6 @@ export class Group<C extends Command, M extends StateMachine> {
     this.listeners.push(listener);
   }
 
-  // What others see
-
   get incarnation(): string {
     return this.parts.stored.recovered.incarnation;
   }
@@ -216,6 +214,7 @@ export class Group<C extends Command, M extends StateMachine> {
     const index = await this.parts.readIndexes.confirm();
     await this.parts.committed.reached(index);
     await this.state.reached(index);
+    if (!this.members.isAdmitted) throw noLeader();
     return index;
   }
 
@@ -253,7 +252,8 @@ export class Group<C extends Command, M extends StateMachine> {
 
   /** Throws INVALID_ARGUMENT, and changes nothing, where no member can have sent it. */
   onMessage(from: ActorId, message: Message, records: readonly LogRecord[]): void {
-    const { core, clock, inbox } = this.parts;
+    const { core, clock, inbox, ids } = this.parts;
+    if (!ids.accepts(from, message)) return;
     core.requirePlausible(from, message);
     inbox.post(() => {
       this.received = records;

@@ -4,6 +4,7 @@ export type { ActiveVersion, OwnOptions } from './group-parts.js';
 export { GroupHost, type GroupHostOptions, type HostedGroup } from './host/group-host.js';
 export { CacheBudget } from './log/record-cache.js';
 export * from './ports.js';
+export { isAdmitted } from './replica-ids.js';
 export { Arrivals } from './requests/arrivals.js';
 export { Semaphore } from './semaphore.js';
 export { type Deadline, Deadlines } from './time/deadlines.js';

@@ -11,7 +11,7 @@ const STALLED_TIMEOUTS = 10;
 export class Members {
   private readonly parts: Pick<
     GroupParts,
-    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored' | 'settings'
+    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored' | 'settings' | 'ids' | 'state'
   >;
   private seen: Membership;
   /** What was committed when a leader first sent this node records. */
@@ -66,16 +66,20 @@ export class Members {
 
   /** The log has taken this node in and, later, out again. Before the log's first record nobody was taken in. */
   get hasLeft(): boolean {
-    const { core, instance } = this.parts;
+    const { core, instance, ids } = this.parts;
     const names = (configuration: Configuration): boolean =>
-      membershipOf(configuration).members.some((member) => member.instance === instance);
+      membershipOf(configuration).members.some((member) => member.instance === instance && member.replica === ids.own);
     if (instance === undefined || names(core.configuration)) return false;
     return core.configurations.all.some(({ index, configuration }) => index > 0 && names(configuration));
   }
 
+  get isStopped(): boolean {
+    return !this.parts.inbox.isOpen;
+  }
+
   /** This node will hear of no further leader or commit: it has left the group, or stopped its part in it. */
   get isOut(): boolean {
-    return !this.parts.inbox.isOpen || this.hasLeft;
+    return this.isStopped || this.hasLeft;
   }
 
   /** This node is a voter. A new replica is none until it has caught up. */
@@ -103,17 +107,21 @@ export class Members {
     return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
   }
 
-  /**
-   * The node that the log means by this actor, by the latest configuration that names it: a leader goes on for a while
-   * with a server that has just left, and must not take the next one of its actor id for it. Undefined: none does.
-   */
+  /** See `ReplicaIds.seatOf`. */
   seatOf(actor: ActorId): Seat | undefined {
-    const { all } = this.parts.core.configurations;
-    for (let at = all.length - 1; at >= 0; at--) {
-      const seat = all[at]?.configuration.members?.find((member) => member.actor === actor);
-      if (seat !== undefined) return seat;
-    }
-    return undefined;
+    return this.parts.ids.seatOf(actor);
+  }
+
+  get ids(): GroupParts['ids'] {
+    return this.parts.ids;
+  }
+
+  /**
+   * False while a replacement for a quarantined replica has not applied its own admission. Until then, its state may be
+   * older than the state that its predecessor served.
+   */
+  get isAdmitted(): boolean {
+    return this.parts.ids.isAdmittedAt(this.parts.state.appliedIndex);
   }
 
   /** Wakes those that wait for another membership, where there is one. */
@@ -126,9 +134,10 @@ export class Members {
 
   /** An actor id may be given to another data directory, which then catches up on the time of the one before. */
   private findSeat(): void {
-    const { core, self, instance } = this.parts;
+    const { core, self, instance, ids } = this.parts;
     const seat = this.latest.members.find((member) => member.actor === self);
-    core.hasStaleIdentity = instance !== undefined && seat !== undefined && seat.instance !== instance;
+    const isOtherNode = instance !== undefined && seat !== undefined && seat.instance !== instance;
+    core.hasStaleIdentity = isOtherNode || ids.seatOf(self)?.replica !== ids.own;
   }
 
   /**

@@ -54,6 +54,8 @@ export interface RecoveredGroup {
   readonly machine: string;
   /** Where the log of an earlier replica on this node ended: see {@link GroupFolder.retireGroup}. */
   readonly deletedLog?: LastEntry | undefined;
+  /** The replica id. Absent for this node's original replica. */
+  readonly replica?: number | undefined;
 }
 
 /** The log of one Raft group, for reading. Writing is node-wide: {@link Storage.persist}. */
@@ -125,6 +127,8 @@ export interface Storage {
 
 /** Storage that groups come to and go from. */
 export interface GroupFolder {
+  /** Absent if this storage cannot detect corruption. */
+  readonly quarantine?: ReplicaQuarantine;
   /** Ascending. */
   groups(): readonly GroupId[];
   /** Makes an empty group, durably: a crash leaves all of it, or nothing. */
@@ -138,6 +142,28 @@ export interface GroupFolder {
   retiredGroups(): readonly GroupId[];
   /** Gives up all that is stored of a group that has ended, its tombstone too. A crash leaves all of a log, or none. */
   removeGroup(id: GroupId): Promise<void>;
+}
+
+/** A replica that was quarantined on this node, and whose replacement does not vote yet. */
+export interface QuarantineNote {
+  readonly reason: string;
+  /** The directory that holds the quarantined files. Empty if unknown. */
+  readonly path: string;
+  /** Unix time in milliseconds, or 0 if unknown. */
+  readonly atMs: number;
+}
+
+/** Storage that takes a corrupt replica out of service. `GroupFolder.createGroup` then creates its replacement. */
+export interface ReplicaQuarantine {
+  readonly notes: ReadonlyMap<GroupId, QuarantineNote>;
+  /** Quarantines a replica in the background if `error` reports corruption. Returns false if the node must stop. */
+  contain(group: GroupId, error: unknown): boolean;
+  /** Whether a replica is being quarantined, and may not have a note yet. */
+  isCondemned(group: GroupId): boolean;
+  /** `stop` is called before a replica's files are closed, and `gone` once it can be replaced. */
+  listen(listener: { stop(group: GroupId): void; gone(group: GroupId, damage: FlotillaError): void }): void;
+  /** Deletes the note of a replica whose replacement votes. The quarantined files stay. */
+  release(group: GroupId): Promise<void>;
 }
 
 /** Storage that takes in a group as it was elsewhere, beside those that it has. */

@@ -1,5 +1,16 @@
 import { type ActorId, assert, invalidArgument, type LogIndex, present, type Seat } from '../base/index.js';
 
+/** One replica of a Raft group, and the node that stores it. */
+export interface ReplicaSeat extends Seat {
+  /** The replica id. Absent for a node's original replica; each replacement of a quarantined one has a new id. */
+  readonly replica?: number;
+}
+
+/** Keeps only the fields that a configuration record stores. */
+export function replicaSeat({ actor, instance }: Seat, replica: number | undefined): ReplicaSeat {
+  return replica === undefined ? { actor, instance } : { actor, instance, replica };
+}
+
 /**
  * The members, by their parts. While `outgoing` is not empty the configuration is joint:
  * every decision needs a majority of `voters` and one of `outgoing`
@@ -10,7 +21,7 @@ export interface Configuration {
   readonly outgoing: readonly ActorId[];
   readonly learners: readonly ActorId[];
   /** Which node each of them is, ascending by actor; absent: the driver does not tell them apart. */
-  readonly members?: readonly Seat[];
+  readonly members?: readonly ReplicaSeat[];
 }
 
 export function isVoter(configuration: Configuration, actor: ActorId): boolean {
@@ -148,11 +159,13 @@ export function leaveJoint({ voters, learners }: Configuration): Configuration {
 export function seated(
   configuration: Configuration,
   before: Configuration,
-  introduced: readonly Seat[],
+  introduced: readonly ReplicaSeat[],
 ): Configuration {
   if (before.members === undefined) return configuration;
   // Without further keys, such as an address: the leader must hold exactly what its followers decode.
-  const known = new Map([...before.members, ...introduced].map(({ actor, instance }) => [actor, { actor, instance }]));
+  const known = new Map(
+    [...before.members, ...introduced].map((seat) => [seat.actor, replicaSeat(seat, seat.replica)]),
+  );
   const members = ascending(membersOf(configuration)).map((actor) =>
     present(known.get(actor), `nobody has said which node actor ${actor} is`),
   );

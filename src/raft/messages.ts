@@ -137,7 +137,25 @@ export interface SnapshotResult {
   readonly receivedBytes: number;
 }
 
-export type Message =
+/** The sender has replaced its replica, and waits to be admitted. It takes no part in consensus until then. */
+export interface ReplicaNotice {
+  readonly type: 'replica-notice';
+  /** Always 0: the notice belongs to no term. */
+  readonly term: Term;
+  /** The replica id in the message that was rejected, 0 for the original replica. Absent in an announcement. */
+  readonly rejected?: number | undefined;
+}
+
+/** Replica ids, which the driver adds and checks. An absent id means the node's original replica. */
+export interface ReplicaAddress {
+  readonly fromReplica?: number | undefined;
+  readonly toReplica?: number | undefined;
+}
+
+export type Message = MessageBody & ReplicaAddress;
+
+type MessageBody =
+  | ReplicaNotice
   | VoteRequest
   | VoteResponse
   | Append
@@ -149,6 +167,20 @@ export type Message =
   | ReadIndexResponse
   | SnapshotChunk
   | SnapshotResult;
+
+const FROM_LEADERS: ReadonlySet<Message['type']> = new Set([
+  'vote-request',
+  'append',
+  'heartbeat',
+  'snapshot',
+  'timeout-now',
+  'read-index-response',
+]);
+
+/** Whether a leader or candidate sends this message. The others may count towards a quorum. */
+export function isFromLeaderOrCandidate({ type }: Message): boolean {
+  return FROM_LEADERS.has(type);
+}
 
 /** A pre-vote's term is one that no server is in yet. */
 export function isPreVote(message: Message): boolean {

@@ -9,7 +9,7 @@ import {
   handleSnapshotResult,
   startHeartbeatRound,
 } from './leader.js';
-import { isPreVote, leaderOf, type Message } from './messages.js';
+import { isPreVote, leaderOf, type Message, type ReplicaNotice } from './messages.js';
 import {
   askLeaderToSpeak,
   followerLost,
@@ -38,6 +38,10 @@ export function requirePlausible({ term, log, role }: ServerState, from: ActorId
 
 /** Takes in a message of another member: its term first, then what it says. */
 export function step(server: ServerState, from: ActorId, message: Message): void {
+  if (message.type === 'replica-notice') {
+    replicaIsGone(server, from);
+    return;
+  }
   wakeByMessage(server, from, message);
   if (message.type === 'vote-request' && !message.preVote && !message.leadershipTransfer && server.hearsLeader()) {
     // A server that was removed or cut off must not depose a leader that the other servers hear (section 4.2.3).
@@ -62,7 +66,14 @@ function answerStale(server: ServerState, from: ActorId, message: Message): void
   }
 }
 
-function dispatch(server: ServerState, from: ActorId, message: Message): void {
+/** Its node is still up, so a quiesced group would never miss it. */
+function replicaIsGone(server: ServerState, peer: ActorId): void {
+  const { role } = server;
+  if (role.name === 'leader' && isQuiesced(server)) startHeartbeatRound(server, role);
+  else if (server.leader === peer) leaderIsGone(server);
+}
+
+function dispatch(server: ServerState, from: ActorId, message: Exclude<Message, ReplicaNotice>): void {
   const { role } = server;
   switch (message.type) {
     case 'vote-request':

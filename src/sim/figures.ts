@@ -19,9 +19,7 @@ export function noFigures() {
     quiesced: 0,
     /** Processes that stopped by themselves: a failed fsync, a full disk, damage found while running. */
     failStops: 0,
-    damages: 0,
-    /** Damage that a start has refused to go on with. */
-    damagesRefused: 0,
+    ...noCorruption(),
     /** Nodes that were taken in by a command of group 0 … */
     joined: 0,
     /** … and that have left, … */
@@ -60,6 +58,17 @@ export function noFigures() {
     logTimesSetBack: 0,
     /** Times that events were given up for nothing but their age. */
     agedOut: 0,
+  };
+}
+
+function noCorruption() {
+  return {
+    damages: 0,
+    /** Damage that a start has refused to go on with. */
+    damagesRefused: 0,
+    /** Replicas that were quarantined, and replacements that became voters. */
+    quarantines: 0,
+    rejoins: 0,
   };
 }
 

@@ -1,5 +1,5 @@
 export { Violation } from './checks/violation.js';
 export { addFigures, type Figures, figureNames, noFigures } from './figures.js';
 export { type Outcome, type RunOptions, runSeed, SimulationFailure, STEPS_DEFAULT } from './run-seed.js';
-export type { PlantedBug } from './runtime/cluster.js';
+export type { PlantedBug } from './runtime/cluster-options.js';
 export type { Packet } from './runtime/process.js';

@@ -1,7 +1,7 @@
 import { messageOf } from '../base/index.js';
 import { Violation } from './checks/violation.js';
 import type { Figures } from './figures.js';
-import type { PlantedBug } from './runtime/cluster.js';
+import type { PlantedBug } from './runtime/cluster-options.js';
 import { Simulation } from './simulation.js';
 
 export const STEPS_DEFAULT = 20_000;

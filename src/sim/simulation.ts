@@ -1,13 +1,15 @@
 import { type ActorId, FlotillaError, type LogIndex, logIndex, type Random, seededRandom } from '../base/index.js';
 import { membersOf } from '../raft/index.js';
-import type { Stream } from '../stream/index.js';
+import { DEFAULT_GROUP, type Stream } from '../stream/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { Violation } from './checks/violation.js';
 import { Disasters } from './faults/disasters.js';
 import { Outsiders } from './faults/outsiders.js';
+import { ReplicaLosses } from './faults/replica-losses.js';
 import { SlowDisks } from './faults/slow-disks.js';
 import { noFigures } from './figures.js';
-import { Cluster, type PlantedBug, SETTINGS } from './runtime/cluster.js';
+import { Cluster, SETTINGS } from './runtime/cluster.js';
+import type { PlantedBug } from './runtime/cluster-options.js';
 import type { SimulatedHost } from './runtime/simulated-host.js';
 import { ChannelChanges } from './workloads/channel-changes.js';
 import { Clients } from './workloads/clients.js';
@@ -25,6 +27,7 @@ const SLOW_DISKS = 0x736c6f77;
 const OUTSIDERS = 0x6f757473;
 const CONDITIONS = 0x636f6e64;
 const GROUPS = 0x67726f75;
+const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
 
 /** So many events are given to the event loop at once; promises settle after each of them. */
@@ -47,6 +50,7 @@ export class Simulation {
   private readonly clients: Clients;
   private readonly globTails: GlobTails;
   private readonly groupMembers: GroupMembers;
+  private readonly losses: ReplicaLosses | undefined;
 
   constructor({ seed, bug }: SimulationOptions) {
     this.random = seededRandom(seed);
@@ -69,7 +73,7 @@ export class Simulation {
     const { cluster } = this;
     this.clients = new Clients(cluster);
     const operators = new Operators(cluster, { busy: spares > 0, gapMsMax: storm ? 200 : 500, membersLeast: founders });
-    const disasters = new Disasters({
+    const faults = {
       cluster,
       clients: this.clients,
       operators,
@@ -77,10 +81,13 @@ export class Simulation {
       huntRate: storm ? 0.8 : this.random() ** 2,
       huntMsMax: storm ? 20 : 60,
       damages: this.random() < 0.5,
-    });
+    };
     this.clients.begin();
     operators.begin();
-    disasters.begin();
+    new Disasters(faults).begin();
+    if (!faults.damages && (bug === undefined || bug.concernsQuarantine === true))
+      this.losses = new ReplicaLosses(cluster, operators, seededRandom(seed ^ LOSSES));
+    this.losses?.begin();
     this.globTails = new GlobTails(cluster, seededRandom(seed ^ GLOB_TAILS));
     this.globTails.begin();
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();
@@ -125,6 +132,7 @@ export class Simulation {
     const { streamGroup, clusterGroup } = cluster;
     for (const group of [streamGroup, clusterGroup])
       await this.within(10, 'a leader after the faults have ended', () => group.leader !== undefined);
+    await this.within(50, 'every quarantined replica is replaced', () => this.losses?.isHealing !== true);
     const isLost = (actor: ActorId): boolean => cluster.hosts.get(actor)?.condition === 'lost';
     await this.within(50, 'equal logs after the faults have ended', () =>
       [streamGroup, clusterGroup].every((group) => group.areLogsEqual(isLost)),
@@ -139,6 +147,23 @@ export class Simulation {
     this.groupMembers.end();
     await this.within(100, 'what is too old is given up once the clocks are right', () => this.nothingIsTooOld());
     if (this.quiescence) await this.restAndWake();
+    if (this.losses !== undefined) await this.loseMajority(this.losses);
+  }
+
+  /** A stream that has lost half of its replicas must wait for an operator, although all its nodes run. */
+  private async loseMajority(losses: ReplicaLosses): Promise<void> {
+    const { cluster, figures } = this;
+    for (const host of cluster.hosts.values()) cluster.start(host);
+    const isSettled = (): boolean => this.membersAreAgreed() && cluster.streamGroup.areLogsEqual(() => false);
+    await this.within(50, 'the members agree again after a restart', isSettled);
+    const { members } = this;
+    const lost = members.slice(Math.floor(members.length / 2)).flatMap((actor) => cluster.hosts.get(actor) ?? []);
+    for (const host of lost) losses.destroy(host, DEFAULT_GROUP);
+    const { elections } = figures;
+    const untilMs = cluster.queue.nowMs + 8 * SETTINGS.electionTimeoutMs;
+    await this.runWhile(() => cluster.queue.nextMs <= untilMs);
+    if (figures.elections > elections || lost.some(({ stream }) => stream?.group.members.isAdmitted))
+      throw new Violation('replacements do not count towards a majority before they are admitted', this.describe());
   }
 
   /** A group in which nothing happens quiesces, and is led again when its leader vanishes. */

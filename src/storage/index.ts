@@ -21,6 +21,7 @@ export {
   SpaceGuard,
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';
+export type { QuarantinePolicy } from './quarantine.js';
 export type { HealingObserver } from './segment/index.js';
 
 export { type LevelStorage, openStorage, type StorageOptions } from './storage.js';

@@ -11,9 +11,9 @@ import {
   Semaphore,
   type UnfinishedGroup,
 } from '../raft-group/index.js';
-import type { StreamLog, StreamStorage } from '../stream/index.js';
+import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
 import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
-import { type Disk, removeDirectories } from './disk/index.js';
+import { type Disk, isDamage, removeDirectories, systemCodeOf } from './disk/index.js';
 import { mergeInThread, OpenFiles } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
 import {
@@ -27,10 +27,11 @@ import {
   Scrubber,
   Tombstones,
   tidyGroupsFolder,
-  unfinishedPathOf,
   Writer,
 } from './log/index.js';
+import { Quarantine, type QuarantinePolicy } from './quarantine.js';
 import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } from './segment/index.js';
+import { stageGroup } from './staged-group.js';
 
 export interface StorageOptions {
   readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'>;
@@ -46,6 +47,8 @@ export interface StorageOptions {
   readonly hasSpaceFor?: (bytes: number) => boolean;
   /** The free space above the minimum at which writes are refused. Default: unlimited. */
   readonly spareBytes?: () => number;
+  /** Default: no replica is quarantined, and corruption fails the whole storage. */
+  readonly quarantine?: QuarantinePolicy | undefined;
   /** Told of damage and its repair. */
   readonly observer?: HealingObserver;
   /** Called once, with the first failure: the process must stop, and verify its data on the next start. */
@@ -54,7 +57,7 @@ export interface StorageOptions {
 
 /**
  * Opens and verifies every group in a node's directory. Throws DATA_LOSS where
- * one is not what this node has acknowledged: the node must not vote.
+ * one is not what this node has acknowledged, unless it may be quarantined.
  */
 export async function openStorage(options: StorageOptions): Promise<LevelStorage> {
   const storage = new LevelStorage(options);
@@ -69,6 +72,7 @@ export async function openStorage(options: StorageOptions): Promise<LevelStorage
 
 /** {@link Storage} in files and databases, one database a segment. */
 export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring {
+  readonly quarantine: Quarantine;
   private readonly directory: StorageOptions['directory'];
   private readonly settings: GroupSettings;
   private readonly isDiskOk: () => boolean;
@@ -77,6 +81,8 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly stores = new Map<GroupId, GroupStore>();
   /** Groups that are being removed: they take no more writes. */
   private readonly going = new Set<GroupId>();
+  /** Replicas whose creation has not completed. They have taken no part in consensus. */
+  private readonly unopened = new Set<GroupId>();
   private readonly notes: ReplicaNotes;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
@@ -99,6 +105,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     hasSpaceFor = () => true,
     spareBytes = () => Number.POSITIVE_INFINITY,
     observer = UNOBSERVED,
+    quarantine: policy,
     onFailure,
   }: StorageOptions) {
     const fail = (error: unknown): void => this.fail(error);
@@ -130,22 +137,35 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
     this.writer = new Writer({ ...writing, writeBuffers });
+    const { settings, going, notes: held, writer } = this;
+    this.quarantine = new Quarantine({
+      policy,
+      groupsPath: directory.groupsPath,
+      settings,
+      stores,
+      going,
+      held,
+      writer,
+    });
     this.scrubber = new Scrubber({ clock, observer, logs: () => [...this.stores.values()].map(({ log }) => log) });
   }
 
   /** @internal */
   async openGroups(): Promise<void> {
     const names = await tidyGroupsFolder(this.settings, this.directory.groupsPath);
-    this.notes.requireNoneLost(names);
+    const corrupt = await this.quarantine.load(names);
     await this.writer.journal.recover(names, async (journaled) => {
-      const opening = groupIdsAmong(names).map((id) => this.opening.run(() => this.open(id, journaled)));
+      const open = (id: GroupId): Promise<unknown> =>
+        this.open(id, journaled).catch((error) => (isDamage(error) ? corrupt.set(id, error) : Promise.reject(error)));
+      const opening = groupIdsAmong(names).map((id) => corrupt.has(id) || this.opening.run(() => open(id)));
       for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
+      await this.quarantine.moveAll(corrupt, journaled);
     });
-    await this.notes.complete(names);
+    await this.notes.complete(names, this.groups());
   }
 
   private async open(id: GroupId, journaled: JournaledRecords): Promise<void> {
-    const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settings, journaled);
+    const store = await openGroup(this.pathOf(id), id, this.directory.identity, this.settingsOf(id), journaled);
     this.stores.set(id, store);
     if (this.directory.identity.clusterId !== undefined || store.untouched) return;
     throw new FlotillaError(
@@ -155,7 +175,15 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     );
   }
 
-  /** Begins to fetch what is damaged from `source`, and to verify all that is sealed in the background. */
+  /** Corruption in one replica does not fail the others. */
+  private settingsOf(id: GroupId): GroupSettings {
+    const contain = (error: unknown): boolean => this.quarantine.contain(id, error);
+    // The writer reports its own failures.
+    const wakeWriter = (): void => void this.persist([{ group: id, records: [] }]).catch(() => undefined);
+    return { ...this.settings, wakeWriter, contain, onFailure: (error) => contain(error) || this.fail(error) };
+  }
+
+  /** Begins to fetch what is damaged from `source`, and to verify all records in the background. */
   heal(source: RecordSource): void {
     this.healing.source = source;
     this.scrubber.start();
@@ -188,7 +216,9 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private async create(created: NewGroup): Promise<StreamLog> {
     if (this.failure !== undefined) throw this.failure;
     if (this.closed) throw closedStorage();
-    if (!this.hasSpaceFor(LIMITS.newGroupFreeBytes))
+    // A node cannot start without group 0 and the default stream.
+    const isRequired = created.group <= DEFAULT_GROUP && this.quarantine.notes.has(created.group);
+    if (!isRequired && !this.hasSpaceFor(LIMITS.newGroupFreeBytes))
       throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk has no space for another replica");
     const path = this.pathOf(created.group);
     const present = this.stores.get(created.group);
@@ -203,57 +233,53 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     }
     // No start before this one can have written to it.
     const { bootCounter } = this.directory.identity;
-    await createGroupFiles(path, created, bootCounter, this.settings);
-    return await this.adopt(created.group, { bootCounter });
+    const { group } = created;
+    try {
+      await this.discardUnopened(group);
+      this.unopened.add(group);
+      const replica = this.quarantine.replacementId(group);
+      await createGroupFiles(path, { ...created, replica }, bootCounter, this.settings);
+      const store = await this.adopt(group, { bootCounter });
+      this.unopened.delete(group);
+      return store;
+    } catch (cause) {
+      // After an I/O error the node must stop. Any other failure can be retried.
+      if (cause instanceof FlotillaError || (systemCodeOf(cause) ?? 'EIO') === 'EIO') throw cause;
+      throw new FlotillaError('NOT_READY', `failed to create ${path}: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  private async discardUnopened(id: GroupId): Promise<void> {
+    const { disk } = this.settings;
+    if (!this.unopened.has(id) || !(await disk.list(this.directory.groupsPath)).includes(String(id))) return;
+    await this.notes.remove(id);
+    await removeDirectories(disk, this.pathOf(id));
   }
 
   /** Notes and opens a new replica, once its folder is in its place. */
   private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
     await this.notes.add(id);
-    const store = await openGroup(this.pathOf(id), id, boots, this.settings);
+    const store = await openGroup(this.pathOf(id), id, boots, this.settingsOf(id));
     this.stores.set(id, store);
     return store;
   }
 
-  /**
-   * See `GroupRestoring`. It is made in a storage of its own, so that a write which fails there does not stop this one,
-   * and gets its place here when all is in it.
-   */
-  async restoreGroup(created: NewGroup): Promise<UnfinishedGroup> {
-    const { group } = created;
-    const { disk, clock, machines, segmentBytes } = this.settings;
-    const path = this.pathOf(group);
-    const groupsPath = unfinishedPathOf(path);
-    await disk.remove(groupsPath);
-    await disk.makeDirectory(groupsPath);
-    const { path: nodePath, identity } = this.directory;
-    const directory = { path: nodePath, groupsPath, identity };
-    const own = await openStorage({ directory, clock, machines, disk, segmentBytes });
-    const abandon = async (): Promise<void> => {
-      await own.close();
-      await removeDirectories(disk, groupsPath);
-    };
-    await own.create(created).catch((error: unknown) => abandon().then(() => Promise.reject(error)));
-    const finish = async (): Promise<void> => {
-      const { log } = own.storeOf(group);
-      own.group(group).noteCommitted(log.tail.index);
-      await own.close();
-      await disk.rename(own.pathOf(group), path);
-      await disk.syncDirectory(this.directory.groupsPath);
-      await disk.remove(groupsPath);
-      await this.adopt(group, this.directory.identity);
-    };
-    return {
-      persist: async (write) => {
-        if (!this.isDiskOk()) throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
-        await own.persist([{ group, ...write }]);
-      },
-      finish: async () => {
+  /** See `GroupRestoring`. */
+  restoreGroup(created: NewGroup): Promise<UnfinishedGroup> {
+    const { directory, settings, isDiskOk } = this;
+    const { disk, clock, machines, segmentBytes } = settings;
+    const { path, identity } = directory;
+    return stageGroup(created, {
+      disk,
+      isDiskOk,
+      path: this.pathOf(created.group),
+      open: (groupsPath) =>
+        openStorage({ directory: { path, groupsPath, identity }, clock, machines, disk, segmentBytes }),
+      publish: async (move) => {
         if (this.closed) throw closedStorage();
-        await this.untilDone(finish());
+        await this.untilDone(move().then(() => this.adopt(created.group, directory.identity)));
       },
-      abandon,
-    };
+    });
   }
 
   /** See `GroupFolder`. */
@@ -261,6 +287,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await this.lastWriteTo(id);
     const written = this.settings.tombstones.write(id, this.storeOf(id).tombstone);
     await this.untilDone(written.then(() => this.remove(id)));
+    await this.quarantine.release(id);
   }
 
   retiredGroups(): GroupId[] {
@@ -274,15 +301,19 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       await this.untilDone(this.remove(id));
     }
     await this.untilDone(this.settings.tombstones.remove(id));
+    await this.quarantine.release(id);
   }
 
   /** Calls are carried out in order: behind this one, none is left that writes to the group. */
-  private lastWriteTo(id: GroupId): Promise<void> {
+  private async lastWriteTo(id: GroupId): Promise<void> {
+    if (this.quarantine.isCondemned(id)) return await this.quarantine.requireIntact(id);
     // An earlier attempt to remove it may have failed.
     this.going.delete(id);
     const written = this.persist([{ group: id, records: [] }]);
     if (this.stores.has(id)) this.going.add(id);
-    return written;
+    await Promise.allSettled([written]);
+    await this.quarantine.requireIntact(id);
+    await written;
   }
 
   /** The storage is not closed before it has ended. */
@@ -324,7 +355,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   /** @internal Closes without waiting for writes. */
   async abandon(): Promise<void> {
     const scrubbed = this.scrubber.stop();
-    await Promise.allSettled(this.changes);
+    await Promise.allSettled([...this.changes, this.quarantine.close()]);
     const stores = [...this.stores.values()];
     this.stores.clear();
     const closed = await Promise.allSettled([

@@ -24,6 +24,7 @@ const MESSAGE_TYPES = [
   'read-index-response',
   'snapshot',
   'snapshot-result',
+  'replica-notice',
 ] as const satisfies readonly Message['type'][];
 
 const ERROR_CODES: readonly ErrorCode[] = Object.keys(ERRORS).filter(isErrorCode);
@@ -199,17 +200,16 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     ),
     scrubbedBytes: counter(
       'flotilla_scrubbed_bytes_total',
-      'Size of the records in sealed segments that were verified in the background.',
+      'Size of the records that were verified in the background.',
     ),
-    damageFound: counter(
-      'flotilla_damage_found_total',
-      'Number of times that corruption was detected in a sealed segment.',
-    ),
-    segmentsRepaired: counter('flotilla_segments_repaired_total', 'Sealed segments repaired with records from peers.'),
+    damageFound: counter('flotilla_damage_found_total', 'Number of times that corruption was detected in a replica.'),
+    segmentsRepaired: counter('flotilla_segments_repaired_total', 'Corrupt segments that were repaired.'),
     recordsFetched: counter(
       'flotilla_repair_records_fetched_total',
       'Log records that were fetched from other members to repair segments.',
     ),
+    replicaQuarantines: counter('flotilla_replica_quarantines_total', 'Corrupt replicas that this node quarantined.'),
+    quarantinedReplicas: gauge('flotilla_quarantined_replicas', 'Quarantined replicas with no voting replacement yet.'),
     newBeginnings: counter(
       'flotilla_new_beginnings_total',
       'Number of times that this node quarantined its data to resync from its peers.',

@@ -221,6 +221,8 @@ function describeMessage(message: Message): string {
         `of=${message.index}/${message.indexTerm} ` +
         `bytes=${message.offset}+${message.data.byteLength}/${message.totalBytes}`
       );
+    case 'replica-notice':
+      return message.type;
     case 'snapshot-result':
       return `of=${message.index} received=${message.receivedBytes}`;
   }

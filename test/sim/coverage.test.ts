@@ -20,6 +20,8 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   failStops: 0.3,
   damagesRefused: 0.1,
   replacements: 0.2,
+  quarantines: 0.3,
+  rejoins: 0.3,
   joined: 0.5,
   left: 0.5,
   transfers: 0.3,

@@ -15,6 +15,7 @@ import type { Planted } from './planted-bug.js';
 import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.js';
 import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';
 import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.js';
+import { PLANTED_QUARANTINE_BUGS } from './planted-quarantine-bugs.js';
 import { PLANTED_READ_BUGS } from './planted-read-bugs.js';
 import { PLANTED_SNAPSHOT_BUGS } from './planted-snapshot-bugs.js';
 
@@ -213,6 +214,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_GROUP_BUGS,
   ...PLANTED_PRODUCER_BUGS,
   ...PLANTED_READ_BUGS,
+  ...PLANTED_QUARANTINE_BUGS,
   /** Ids that everybody may know are taken for a proof. */
   'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */

@@ -118,7 +118,7 @@ export async function openNode(
   dataDir: string,
   segmentBytes = 64 * 1024,
   disk?: Disk,
-  space: Pick<StorageOptions, 'hasSpaceFor'> = {},
+  options: Partial<StorageOptions> = {},
 ): Promise<OpenNode> {
   const directory = await openNodeDirectory({ dataDir, actor: actorId(1), hasPeers: false });
   const failures: unknown[] = [];
@@ -129,7 +129,7 @@ export async function openNode(
       clock: systemClock,
       machines: MACHINES,
       ...(disk === undefined ? {} : { disk }),
-      ...space,
+      ...options,
       segmentBytes,
       onFailure: (error) => failures.push(error),
     });

@@ -174,6 +174,15 @@ export const KEYS = page('keys', ACCOUNT);
 export const USERS = page('users', ACCOUNT);
 export const TOKEN = object({ token: TEXT, expires: TIME });
 
+const QUARANTINED_REPLICA = object({
+  stream: text('empty for the cluster metadata, or if the node does not know the name yet'),
+  group: count('the Raft group; 0 holds the cluster metadata'),
+  state: { ...text('whether a majority has admitted the replacement'), enum: ['waiting', 'catching-up'] },
+  reason: text('the corruption that was found'),
+  path: text('the directory on the node that holds the quarantined files'),
+  sinceMs: count('Unix time in milliseconds'),
+});
+
 const NODE = object({
   actorId: COUNT,
   address: TEXT,
@@ -190,6 +199,7 @@ const NODE = object({
   storedBytes: COUNT,
   drained: FLAG,
   away: FLAG,
+  quarantinedReplicas: listOf(QUARANTINED_REPLICA),
 });
 
 export const CLUSTER = object({

@@ -31,7 +31,7 @@ export type HostedGroup = Pick<
   Group<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
-  | ('roleChanged' | 'handOver' | 'leave' | 'read')
+  | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self')
 > & { readonly members: Pick<Members, 'committed' | 'seatOf'> };
 
 /**

@@ -18,6 +18,7 @@ export interface ClusterView extends MembersView {
   readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
   /** Those that this node has a replica of. */
   readonly streams: readonly Stream[];
+  readonly quarantined: () => proto.QuarantinedReplica[];
   /** As `Replication.catchUp`, of this node. */
   readonly catchUp: () => Promise<void>;
   /** As `Replication.hasLetGo`, of this node. */
@@ -153,7 +154,7 @@ export class ClusterUseCases {
   }
 }
 
-function ownStatus({ self, stream, streams, version, cluster }: ClusterView): NodeStatus {
+function ownStatus({ self, stream, streams, version, cluster, quarantined }: ClusterView): NodeStatus {
   const { term = 0, commitIndex = 0, tail } = stream?.group ?? {};
   return {
     ...unreachable(self),
@@ -167,6 +168,7 @@ function ownStatus({ self, stream, streams, version, cluster }: ClusterView): No
     streams: streams.length,
     ledStreams: streams.filter(({ group }) => group.role === 'leader').length,
     leaderlessStreams: streams.filter(({ group }) => group.leader === undefined).length,
+    quarantinedReplicas: quarantined(),
     storedBytes: streams.reduce((sum, { group }) => sum + group.storedBytes, 0),
   };
 }
@@ -180,7 +182,7 @@ export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
     case 'pre-candidate':
       return 'candidate';
     case 'follower':
-      return isVoter(group.membership, group.self) ? 'follower' : 'learner';
+      return isVoter(group.membership, group.self) && group.members.isAdmitted ? 'follower' : 'learner';
   }
 }
 
@@ -197,5 +199,5 @@ function standingIn(cluster: Cluster | undefined, actorId: number): Pick<NodeSta
 function unreachable({ actor: actorId, address }: Member): NodeStatus {
   const figures = { term: 0, commitIndex: 0, lastIndex: 0, lag: 0, streams: 0, ledStreams: 0, leaderlessStreams: 0 };
   const unsaid = { reachable: false, version: '', storedBytes: 0, drained: false, away: false };
-  return { actorId, address, role: 'unknown', ...figures, ...unsaid };
+  return { actorId, address, role: 'unknown', ...figures, ...unsaid, quarantinedReplicas: [] };
 }

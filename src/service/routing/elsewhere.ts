@@ -59,7 +59,9 @@ export class Elsewhere {
     const { group } = stream;
     let leader = this.leaders.get(group);
     if (leader === undefined) {
-      leader = this.askFor(caller, stream, stream.holders).catch(() => this.askFor(caller, stream, stream.others));
+      leader = this.askFor(caller, stream, stream.holders).catch((error: unknown) =>
+        isDataLoss(error) ? Promise.reject(error) : this.askFor(caller, stream, stream.others),
+      );
       this.leaders.set(group, leader);
       setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
     }
@@ -103,9 +105,15 @@ export class Elsewhere {
     } catch (cause) {
       const [best] = [...named.values(), ...named.keys()].filter((actor) => actor !== undefined);
       if (best !== undefined) return best;
+      if (cause instanceof AggregateError && isDataLoss(cause.errors[0])) throw cause.errors[0];
       throw new FlotillaError('NO_LEADER', `${message}; none of them can be reached from here`, { cause });
     } finally {
       over.abort();
     }
   }
+}
+
+/** The stream's only replica is quarantined. */
+function isDataLoss(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'DATA_LOSS';
 }

@@ -1,5 +1,5 @@
 import type { ActorId, GroupId, Term } from '../../base/index.js';
-import { isJoint, membersOf } from '../../raft/index.js';
+import { isJoint, leaderOf, membersOf } from '../../raft/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Figures } from '../figures.js';
 import type { CommittedHistory, Invariant } from '../invariants/index.js';
@@ -48,6 +48,9 @@ export class ObservedGroup {
   }
 
   received(packet: Packet, localMs: number): void {
+    const { message, from, to } = packet;
+    // The receiver does not follow a leader that addresses its predecessor.
+    if (leaderOf(from, message) !== undefined && message.toReplica !== this.replicaOf(to).replicaId) return;
     for (const invariant of this.options.invariants) invariant.received?.(packet, this.replicaOf(packet.to), localMs);
   }
 

@@ -47,6 +47,9 @@ export class ObservedReplica {
   beginIndex = 0;
   isQuiesced = false;
   private readonly known: KnownRecords;
+  replicaId: number | undefined;
+  /** What this node's quarantined replicas had stored, by replica id. Their acknowledgements may still arrive. */
+  private readonly quarantined = new Map<number | undefined, readonly LogRecord[]>();
 
   constructor(id: GroupId, actor: ActorId, known: KnownRecords) {
     this.id = id;
@@ -58,6 +61,11 @@ export class ObservedReplica {
   get leadsWithCertainty(): boolean {
     const { group } = this;
     return group?.role === 'leader' && this.records[group.commitIndex - 1]?.term === group.term;
+  }
+
+  /** The durable records of this node's replica with the given id. */
+  storedBy(replicaId: number | undefined): readonly LogRecord[] {
+    return replicaId === this.replicaId ? this.stored : (this.quarantined.get(replicaId) ?? []);
   }
 
   observer(): GroupObserver {
@@ -127,7 +135,8 @@ export class ObservedReplica {
    * what was asked for may be. Throws where anything else is. True where
    * something that the last process knew is gone.
    */
-  recovered({ hardState, tail }: RecoveredGroup): boolean {
+  recovered({ hardState, tail, replica }: RecoveredGroup): boolean {
+    if (replica !== this.replicaId) this.replaceWith(replica);
     const property = 'what the storage has answered outlives every crash';
     const asked = this.writing.flatMap((request) => request.hardState ?? []);
     if (
@@ -156,6 +165,18 @@ export class ObservedReplica {
     this.records = [...found];
     this.changedFrom = 1;
     return lost;
+  }
+
+  /** Only a replica with a new id may start without its predecessor's promises. */
+  private replaceWith(replicaId: number | undefined): void {
+    if (this.quarantined.has(replicaId))
+      throw new Violation('a replica id is never reused', `${this.actor} has replica ${replicaId} again`);
+    this.quarantined.set(this.replicaId, this.stored);
+    this.replicaId = replicaId;
+    this.records = [];
+    this.stored = [];
+    this.writing = [];
+    this.storedHardState = { term: term(0), vote: undefined };
   }
 
   /** So many of the stored records outlive a write, done or not. */
@@ -204,7 +225,11 @@ export function watched(
     },
     groups: () => storage.groups(),
     group: (id) => storage.group(id),
-    createGroup: (created) => storage.createGroup(created),
+    quarantine: storage.quarantine,
+    createGroup: async (created) => {
+      const { recovered } = await storage.createGroup(created);
+      replicas.find(({ id }) => id === created.group)?.recovered(recovered);
+    },
     retireGroup: (id) => storage.retireGroup(id),
     retiredGroups: () => storage.retiredGroups(),
     removeGroup: (id) => storage.removeGroup(id),

@@ -1,9 +1,9 @@
 import type { ActorId } from '../../base/index.js';
-import type { LogRecord } from '../../wire/index.js';
 import type { Cluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Clients } from '../workloads/clients.js';
 import type { Operators } from '../workloads/operators.js';
+import { canSpare } from './can-spare.js';
 import { damage } from './damage.js';
 
 /** What strikes, and how often compared with the others. */
@@ -169,8 +169,13 @@ export class Disasters {
   private damageDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
     const { cluster } = this;
     if (cluster.calm || this.options.operators.broken !== undefined) return;
+    const [groups, { staying }] = [[cluster.streamGroup, cluster.clusterGroup], this.options.operators];
+    const areAllUp = [...cluster.hosts.values()].every(({ stream }) => stream !== undefined);
     const host = [drawn, ...cluster.hosts.values()].find(
-      (each) => cluster.hosts.has(each.actor) && this.canSpare(each),
+      (each) =>
+        areAllUp &&
+        cluster.hosts.has(each.actor) &&
+        groups.every((group) => canSpare(cluster, group, each.actor, staying)),
     );
     if (host === undefined) {
       if (tries > 1) cluster.after(DAMAGE_RETRY_MS, () => this.damageDisk(drawn, tries - 1));
@@ -185,23 +190,6 @@ export class Disasters {
     // What it still gives out has to be right.
     for (let reads = 0; reads < 8; reads++)
       cluster.after(cluster.between(100, 1500), () => this.options.clients.read(host));
-  }
-
-  private canSpare({ actor }: SimulatedHost): boolean {
-    const { streamGroup, clusterGroup, hosts } = this.cluster;
-    // Those that leave go one by one and in any order, so the damaged node may be the last of them.
-    const others = this.options.operators.staying.filter((each) => each !== actor);
-    const spares = (half: readonly ActorId[]): boolean =>
-      half.length === 0 || half.filter((each) => others.includes(each)).length >= 2;
-    return [streamGroup, clusterGroup].every((observed) => {
-      const committed = lastConfigurationIn(observed.history.records);
-      return [...hosts.keys()].every((each) => {
-        const { group, records } = observed.replicaOf(each);
-        if (group === undefined) return false;
-        const { voters, outgoing } = group.membership;
-        return lastConfigurationIn(records) < committed || (spares(voters) && spares(outgoing));
-      });
-    });
   }
 
   /** Luck may spare a leader for a whole run, which then shows nothing of elections. */
@@ -229,10 +217,6 @@ export class Disasters {
     if (this.cluster.random() < 0.5) this.crash(host, this.cluster.random() < 0.5);
     else this.cut(isolationOf(new Set([host.actor])));
   }
-}
-
-function lastConfigurationIn(records: readonly LogRecord[]): number {
-  return records.findLast(({ kind }) => kind === 'configuration')?.index ?? 0;
 }
 
 function isolationOf(inside: ReadonlySet<ActorId>): (from: ActorId, to: ActorId) => boolean {

@@ -5,7 +5,8 @@ import type { CallContext } from '../../rpc/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { NodeKey, SPOKEN_VERSIONS } from '../../wire/index.js';
 import { between, pick } from '../draws.js';
-import type { Cluster, PlantedBug } from '../runtime/cluster.js';
+import type { Cluster } from '../runtime/cluster.js';
+import type { PlantedBug } from '../runtime/cluster-options.js';
 import type { Process } from '../runtime/process.js';
 import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 

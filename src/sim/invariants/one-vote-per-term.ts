@@ -9,7 +9,7 @@ import type { Invariant } from './invariant.js';
 export function oneVotePerTerm(): Invariant {
   const property = 'one vote per term';
   const votes = new Map<string, ActorId>();
-  const cast = (voter: ActorId, term: Term, candidate: ActorId): void => {
+  const cast = (voter: string, term: Term, candidate: ActorId): void => {
     const key = `${voter} ${term}`;
     const before = votes.get(key) ?? candidate;
     if (before !== candidate)
@@ -19,8 +19,9 @@ export function oneVotePerTerm(): Invariant {
   return {
     property,
     sent({ from, to, message }) {
-      if (message.type === 'vote-response' && message.granted && !message.preVote) cast(from, message.term, to);
-      if (message.type === 'vote-request' && !message.preVote) cast(from, message.term, from);
+      const voter = message.fromReplica === undefined ? `${from}` : `replica ${message.fromReplica} on ${from}`;
+      if (message.type === 'vote-response' && message.granted && !message.preVote) cast(voter, message.term, to);
+      if (message.type === 'vote-request' && !message.preVote) cast(voter, message.term, from);
     },
   };
 }

@@ -9,11 +9,10 @@ import {
   type Random,
   seededRandom,
 } from '../../base/index.js';
-import { CLUSTER_GROUP } from '../../cluster/index.js';
+import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.js';
 import { ClusterMachine, type ClusterState } from '../../machine/cluster/index.js';
 import type { Settings } from '../../raft/index.js';
-import type { PersistRequest } from '../../raft-group/index.js';
-import type { LevelStorage } from '../../storage/index.js';
+import type { QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
 import type { LogRecord, Membership } from '../../wire/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
@@ -26,7 +25,8 @@ import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
 import { FaultyLinks } from '../faults/faulty-links.js';
 import { type Figures, noFigures } from '../figures.js';
 import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
-import { type Host, type Letter, type Packet, Process, Turns } from './process.js';
+import type { ClusterOptions } from './cluster-options.js';
+import { type Host, type Letter, Process, Turns } from './process.js';
 import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
 import { EventQueue, HostClock } from './time.js';
 
@@ -37,39 +37,6 @@ export const SETTINGS: Settings = {
   replicationWindow: { bytes: 4000, messages: 6 },
 };
 const RETENTION_CHECK_MS = 40;
-const NOBODY: Membership = { voters: [], outgoing: [], learners: [], members: [] };
-
-/**
- * A defect to be planted into the nodes of a run, to see the checks find it. Each hook is a place where it may sit;
- * those with a stream are told of its group only.
- */
-export interface PlantedBug {
-  /** It shows only where there are conditions and groups; others are found sooner without these. */
-  readonly concernsClients?: true;
-  /** A stream was made; it has not begun. */
-  readonly started?: (stream: Stream, storage: LevelStorage) => void;
-  readonly beforeStep?: (stream: Stream, packet: Packet) => void;
-  readonly afterInput?: (stream: Stream) => void;
-  readonly sending?: (stream: Stream, packet: Packet) => Packet;
-  readonly storing?: (requests: readonly PersistRequest[]) => readonly PersistRequest[];
-  /** A stranger that names a member's ids passes for that member. */
-  readonly letsOutsidersIn?: boolean;
-}
-
-export interface ClusterOptions {
-  readonly seed: number;
-  readonly random: Random;
-  readonly founders: number;
-  readonly spares: number;
-  readonly segmentBytes: number;
-  readonly cacheBytes: number;
-  /** Whether a group in which nothing happens quiesces. */
-  readonly quiescence: boolean;
-  /** Whether heartbeats are sparse however few groups are awake. */
-  readonly sparseHeartbeats?: boolean;
-  readonly figures: Figures;
-  readonly bug: PlantedBug | undefined;
-}
 
 /**
  * The hosts, what runs on them, and what is between them: everything that happens to them is an event of one queue.
@@ -89,6 +56,9 @@ export class Cluster {
   readonly clusterGroup: ObservedGroup;
   /** No faults any more. */
   calm = false;
+  /** Undefined if a node with a corrupt replica is replaced as a whole, as before cluster version 4. */
+  replicaLosses: { readonly isHealing: boolean } | undefined;
+  private lastReplicaId = 0;
   /** Made of everything that happened, in order. */
   traceHash = 0;
   /** Called when a node has become leader of the stream. */
@@ -215,7 +185,9 @@ export class Cluster {
         forward: (to, batch) => this.links.forward(process, to, batch),
       },
       onUnknownGroup: (group) => assert(false, `nobody speaks of group ${group}`),
-      onFailed: (error) => this.failed(host, error),
+      // The same write may have committed records of the stream, which the checks must see first.
+      onFailed: (error) =>
+        error instanceof ClusterReplicaLost ? this.defer(() => this.failed(host, error)) : this.failed(host, error),
     });
     host.process = process;
     host.disk.attach(process.schedule);
@@ -276,16 +248,15 @@ export class Cluster {
       const storage = await host.openStorage({
         clock: process.clock,
         segmentBytes,
-        membership: this.founders.voters.includes(host.actor) ? this.founders : NOBODY,
+        membership: this.founders.voters.includes(host.actor) ? this.founders : NO_MEMBERS,
         onFailure: (error) => process.fail(error),
+        quarantine: this.quarantinePolicyOf(host),
       });
       const replicas = this.replicasOf(host.actor);
       const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
       if (lost.includes(true)) this.figures.lostWrites++;
       const { cluster, streams } = process.takePart(watched(storage, process, replicas, bug?.storing));
-      const stream = present(streams.get(DEFAULT_GROUP), 'the stream is stored');
-      bug?.started?.(stream, storage);
-      this.streamGroup.started(host.actor, stream.group, stream);
+      this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'the stream is stored'));
       this.clusterGroup.started(host.actor, cluster.group);
       if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);
       storage.heal(this.links.recordSourceOf(process));
@@ -294,6 +265,23 @@ export class Cluster {
     } catch (error) {
       process.fail(error);
     }
+  }
+
+  private quarantinePolicyOf(host: SimulatedHost): QuarantinePolicy {
+    return {
+      allows: () => this.replicaLosses !== undefined,
+      missing: (stored) => (host.hasGroups ? missingGroups(stored) : []),
+      newReplicaId: () => ++this.lastReplicaId,
+      onQuarantined: (group) => {
+        this.figures.quarantines++;
+        this.observed(group).replicaOf(host.actor).ended();
+      },
+    };
+  }
+
+  private streamStarted(actor: ActorId, stream: Stream): void {
+    this.options.bug?.started?.(stream, present(this.hosts.get(actor)?.storage, 'the storage is open'));
+    this.streamGroup.started(actor, stream.group, stream);
   }
 
   private end(host: SimulatedHost): void {
@@ -308,7 +296,9 @@ export class Cluster {
     host.disk.crash(false);
     this.links.tellOfEnd(host);
     const code = error instanceof FlotillaError ? error.code : undefined;
-    if (code === 'DATA_LOSS' && host.condition !== 'whole') {
+    if (error instanceof ClusterReplicaLost) {
+      this.restartAfter(1, host);
+    } else if (code === 'DATA_LOSS' && host.condition !== 'whole') {
       this.figures.damagesRefused++;
       host.condition = 'lost';
     } else if (isDiskFailure(error)) {
@@ -330,7 +320,7 @@ export class Cluster {
     return new ObservedGroup({ id, history, invariants, figures: id === DEFAULT_GROUP ? this.figures : noFigures() });
   }
 
-  private observed(group: GroupId): ObservedGroup {
+  observed(group: GroupId): ObservedGroup {
     return group === DEFAULT_GROUP ? this.streamGroup : this.clusterGroup;
   }
 
@@ -358,6 +348,8 @@ export class Cluster {
   private inspect(host: Host): void {
     const { actor, stream } = host;
     if (stream === undefined) return;
+    const isReplacement = stream !== this.streamGroup.replicaOf(actor).stream && !stream.group.members.isStopped;
+    if (isReplacement) this.streamStarted(actor, stream);
     this.options.bug?.afterInput?.(stream);
     const isElected = this.streamGroup.stepped(actor);
     this.clusterGroup.stepped(actor);

@@ -1,9 +1,9 @@
 import { actorId, type GroupId, type Member, type Random } from '../../base/index.js';
-import { CLUSTER_GROUP, MACHINES } from '../../cluster/index.js';
+import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.js';
 import { CLUSTER_KIND } from '../../machine/cluster/index.js';
 import { STREAM_KIND } from '../../machine/stream/index.js';
 import type { Clock, StoredMachine } from '../../raft-group/index.js';
-import { type LevelStorage, type NodeIdentity, openStorage } from '../../storage/index.js';
+import { type LevelStorage, type NodeIdentity, openStorage, type QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { type LogRecord, type Membership, SPOKEN_VERSIONS } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
@@ -34,6 +34,8 @@ export class SimulatedHost extends Host {
   /** How fast its clock goes. */
   readonly clockRate: number;
   condition: Condition = 'whole';
+  /** The storage of its latest process. */
+  storage: LevelStorage | undefined;
   private readonly folder: { readonly path: string; readonly groupsPath: string; identity: NodeIdentity };
 
   constructor(member: Member, queue: EventQueue, random: Random) {
@@ -50,18 +52,30 @@ export class SimulatedHost extends Host {
     this.folder = { path: PATH, groupsPath: `${PATH}/groups`, identity };
   }
 
+  get hasGroups(): boolean {
+    return this.folder.identity.clusterId !== undefined;
+  }
+
+  pathOf(group: GroupId): string {
+    return `${this.folder.groupsPath}/${group}`;
+  }
+
   /** Opens the server's storage on the disk. `membership`: groups that are not there yet begin with it. */
   async openStorage(options: {
     readonly clock: Clock;
     readonly segmentBytes: number;
     readonly membership: Membership;
+    readonly quarantine: QuarantinePolicy;
     readonly onFailure: (error: unknown) => void;
   }): Promise<LevelStorage> {
     const { folder, disk } = this;
     const storage = await openStorage({ ...options, directory: folder, disk, machines: MACHINES });
-    if (folder.identity.clusterId !== undefined) return storage;
-    for (const [group, { name: machine }] of GROUPS)
-      await storage.createGroup({ group, machine, incarnation: INCARNATION, membership: options.membership });
+    this.storage = storage;
+    const membership = this.hasGroups ? NO_MEMBERS : options.membership;
+    for (const [group, { name: machine }] of GROUPS) {
+      if (this.hasGroups && storage.groups().includes(group)) continue;
+      await storage.createGroup({ group, machine, incarnation: INCARNATION, membership });
+    }
     folder.identity = { ...folder.identity, clusterId: CLUSTER_ID };
     return storage;
   }
@@ -72,7 +86,7 @@ export class SimulatedHost extends Host {
    * that it does not have. (Sealed segments are verified when they are read.)
    */
   requireOpenSegmentWhole(group: GroupId, records: readonly LogRecord[]): void {
-    const segments = this.disk.find(`${this.folder.groupsPath}/${group}/segments`);
+    const segments = this.disk.find(`${this.pathOf(group)}/segments`);
     if (!(segments instanceof SimulatedDirectory)) return;
     const names = [...segments.entries.keys()].sort();
     const open = names

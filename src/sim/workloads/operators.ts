@@ -121,6 +121,8 @@ export class Operators {
 
   private remove(actor: ActorId): void {
     this.change((changes) => {
+      // With a replica lost, a further removal could leave no majority.
+      if (this.cluster.replicaLosses?.isHealing && this.cluster.hosts.has(actor)) return Promise.resolve();
       this.dismissed.add(actor);
       return changes.remove(memberOf(actor));
     });

@@ -1,4 +1,4 @@
 export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';
-export { setAsideFolders } from './predecessor.js';
+export { nextSetAsidePath, setAsideFolders } from './predecessor.js';

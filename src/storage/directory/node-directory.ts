@@ -25,7 +25,7 @@ import {
   VERSION_4_IDENTITY,
   writeIdentity,
 } from './node-files.js';
-import { aloneWithDamage, beginAnew } from './predecessor.js';
+import { aloneWithDamage, beginAnew, hasOtherMembers } from './predecessor.js';
 
 export interface NodeDirectoryOptions {
   /** Holds one folder per node, so that nodes of one host may share it; made where it is missing. */
@@ -111,6 +111,12 @@ export class NodeDirectory {
 
   get identity(): NodeIdentity {
     return this.current;
+  }
+
+  /** Whether this node is the only member of its cluster, as far as it knows. */
+  get isAlone(): boolean {
+    const { current: found, hasPeers } = this;
+    return !hasOtherMembers({ actor: found.actor, found, known: this.known.cluster, hasPeers });
   }
 
   /** Where the groups are. */

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, messageOf } from '../../base/index.js';
+import type { Disk } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 import type { KnownCluster } from './known-members.js';
 import {
@@ -83,10 +84,20 @@ function isOf(known: KnownCluster, actor: ActorId, found: NodeIdentity | undefin
   );
 }
 
+/** Whether the node knows of other members, which could have a copy of its data. */
+export function hasOtherMembers(node: FormerNode): boolean {
+  return predecessorOf(node, '') !== undefined;
+}
+
+/** The first unused `damaged-<n>/` after the existing ones. */
+export async function nextSetAsidePath(disk: Disk, nodePath: string): Promise<string> {
+  const earlier = numbersBehind(ASIDE_PREFIX, await disk.list(nodePath));
+  return join(nodePath, `${ASIDE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
+}
+
 /** Step 1. Resolves with where the groups are now; undefined where there were none. */
 async function setGroupsAside(nodePath: string, groupsPath: string): Promise<string | undefined> {
-  const earlier = numbersBehind(ASIDE_PREFIX, await nodeDisk.list(nodePath));
-  const aside = join(nodePath, `${ASIDE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
+  const aside = await nextSetAsidePath(nodeDisk, nodePath);
   const present = await hasEntries(groupsPath);
   if (present) await nodeDisk.rename(groupsPath, aside);
   await mkdir(groupsPath, { recursive: true, mode: 0o700 });
@@ -126,8 +137,8 @@ export function aloneWithDamage(error: FlotillaError, nodePath: string): Flotill
   return new FlotillaError(
     error.code,
     `${error.message}. No other node has this data; nothing was changed. Run "flotilla verify" to list ` +
-      `the corruption in ${nodePath}, then restore a backup with "flotilla restore" or replace the corrupt ` +
-      'files; see docs/operations/recovery.md',
+      `the corruption in ${nodePath}, then run "flotilla repair", restore a backup with "flotilla restore" or ` +
+      'replace the corrupt files; see docs/operations/recovery.md',
     { cause: error },
   );
 }

@@ -35,6 +35,11 @@ export interface Disk {
   databaseIsEmpty(path: string): Promise<boolean>;
   /** Prepares point reads of a closed database, if its files allow that. The reader holds no file open. */
   openReader?(path: string): Promise<DatabaseReader | undefined>;
+  /**
+   * Verifies a database's files without opening it. If it is open, a concurrent flush can cause a false finding, which
+   * a second call does not repeat.
+   */
+  checkDatabase?(path: string, required: IndexRange): Promise<DatabaseFault | undefined>;
   /** The paths are those of the host, so other threads can open them. */
   readonly isOfHost?: boolean;
   /** Without a budget, replicas keep their files open. */
@@ -50,6 +55,12 @@ export interface DiskBudget {
 }
 
 export type FileSystem = Omit<Disk, 'createDatabase' | 'openDatabase' | 'databaseIsEmpty'>;
+
+export interface DatabaseFault {
+  readonly problem: string;
+  /** An open database would read the corrupt block unchecked, so it must be reopened. */
+  readonly isInTable: boolean;
+}
 
 export interface DatabaseReader {
   get(index: number): Promise<Uint8Array | undefined>;

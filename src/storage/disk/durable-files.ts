@@ -128,12 +128,17 @@ function checksumOf(json: string): string {
   return crc32(json).toString(16).padStart(8, '0');
 }
 
+/** Whether an error reports corrupt or missing data. */
+export function isDamage(error: unknown): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === 'DATA_LOSS';
+}
+
 /** What a file or a record holds; undefined where that is not what was written. Other failures stand. */
 export async function unlessDamaged<Result>(reading: Promise<Result>): Promise<Result | undefined> {
   try {
     return await reading;
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'DATA_LOSS') return undefined;
+    if (isDamage(error)) return undefined;
     throw error;
   }
 }

@@ -1,4 +1,5 @@
 import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '../disk/index.js';
+import { checkLevelFiles } from './file-check.js';
 import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.js';
 import { openTableReader } from './table-reader.js';
 
@@ -11,6 +12,7 @@ const hostDisk: Disk = {
     return database;
   },
   openDatabase: openLevelDatabase,
+  checkDatabase: checkLevelFiles,
   openReader: openTableReader,
   databaseIsEmpty: levelDatabaseIsEmpty,
   isOfHost: true,

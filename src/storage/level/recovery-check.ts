@@ -38,7 +38,7 @@ export async function requireLosslessRecovery(
   }
 }
 
-async function readLog(path: string): Promise<LogFile> {
+export async function readLog(path: string): Promise<LogFile> {
   try {
     return parseLogFile(await readFile(path));
   } catch (cause) {
@@ -51,7 +51,7 @@ async function readLog(path: string): Promise<LogFile> {
 const BATCH_HEADER_BYTES = 12;
 const PUT = 1;
 
-function indexesPutBy(batch: Uint8Array): number[] {
+export function indexesPutBy(batch: Uint8Array): number[] {
   const reader = new FormatReader(batch.subarray(BATCH_HEADER_BYTES));
   const indexes: number[] = [];
   while (!reader.isAtEnd) {

@@ -86,7 +86,7 @@ export function without(holes: readonly Hole[], from: number, to: number): Hole[
  * Reads a table and compares every block with its checksum, which LevelDB does
  * not (doc/table_format.md). Ascending.
  */
-async function holesIn(table: LiveTable): Promise<Hole[]> {
+export async function holesIn(table: LiveTable): Promise<Hole[]> {
   const hole = (from: number, to: number, what: string): Hole => ({ from, to, what: `${table.path}: ${what}` });
   let handle: FileHandle | undefined;
   try {

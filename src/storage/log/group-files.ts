@@ -46,19 +46,24 @@ export function isUnfinished(name: string): boolean {
 /** Builds a group under another name and renames it: it is there whole, or not at all. `boot`: this start's number. */
 export async function createGroupFiles(
   directory: string,
-  { membership, ...identity }: NewGroup,
+  { membership, replica: newId, ...identity }: NewGroup & { readonly replica?: number | undefined },
   boot: number,
   settings: GroupSettings,
 ): Promise<void> {
   const { disk, tombstones } = settings;
-  const { hardState = { term: term(0), vote: undefined } } = tombstones.of(identity.group, identity.incarnation) ?? {};
+  const tombstone = tombstones.of(identity.group, identity.incarnation);
+  const hardState = tombstone?.hardState ?? { term: term(0), vote: undefined };
   const unfinished = unfinishedPathOf(directory);
   const none = logIndex(0);
   await disk.remove(unfinished);
   await disk.makeDirectory(unfinished);
   await disk.makeDirectory(segmentsPath(unfinished));
   // The next start may find the group before this one has opened it.
-  await HardStateFile.create(disk, hardStatePath(unfinished), { ...hardState, boot });
+  await HardStateFile.create(disk, hardStatePath(unfinished), {
+    ...hardState,
+    boot,
+    replica: newId ?? tombstone?.replica,
+  });
   const marker: Marker = { ...placeOf(EMPTY_LOG_TAIL), commitIndex: none, beginIndex: none, lastSequence: 1 };
   await TwoSlotFile.create(disk, markerPath(unfinished), marker);
   const segment = await Segment.begin(await prepareSegment(segmentsPath(unfinished), 1, settings), {
@@ -75,12 +80,11 @@ export async function createGroupFiles(
 }
 
 /** The names in the folder of a node's groups. What a crash left of unfinished or removed ones is deleted. */
-export async function tidyGroupsFolder({ disk, tombstones }: GroupSettings, groupsPath: string): Promise<string[]> {
+export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: string): Promise<string[]> {
   const names = await disk.list(groupsPath);
   for (const name of names) {
     if (isUnfinished(name) || isRemoved(name)) await disk.remove(join(groupsPath, name));
   }
-  await tombstones.load(names);
   return names;
 }
 
@@ -126,7 +130,9 @@ export async function openGroup(
     await marker.writeOlder({ ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence });
     const state = (await log.checkpoints.recover(commitIndex)).encode();
     const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
-    const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...(deletedLog && { deletedLog }) };
+    const { replica } = hardState;
+    const optional = { ...(deletedLog && { deletedLog }), ...(replica !== undefined && { replica }) };
+    const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...optional };
     const indexFolder = new StoredIndexFolder(join(directory, 'index'), settings.indexFiles);
     const store = new GroupStore({ recovered: all, hardState, marker, log, indexFolder }, settings);
     await store.enterPool();

@@ -30,6 +30,10 @@ export class GroupStore implements StreamLog {
   private begin: LogIndex;
   /** The log ends with records that only the journal has on disk, and the marker does not know of them. */
   private isHolding = false;
+  /** Set once the replica is condemned. Its writes then do nothing, and the writer rejects them with this error. */
+  damage: FlotillaError | undefined;
+  private moveAway: ((journaled: readonly LogRecord[]) => Promise<void>) | undefined;
+  private readonly contain: DatabaseSettings['contain'];
 
   constructor(
     files: {
@@ -39,12 +43,13 @@ export class GroupStore implements StreamLog {
       log: SegmentedLog;
       indexFolder: StoredIndexFolder;
     },
-    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure'>,
+    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
     this.marker = new MarkerFile(files.marker, settings);
     this.log = files.log;
+    this.contain = settings.contain;
     this.indexFolder = files.indexFolder;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
@@ -89,7 +94,8 @@ export class GroupStore implements StreamLog {
   /** What has to outlive this replica. */
   get tombstone(): Tombstone {
     const lastEntry = { lastIndex: this.log.tail.index, lastTerm: this.log.tail.term };
-    return { incarnation: this.recovered.incarnation, hardState: this.hardState.current, lastEntry };
+    const { incarnation, replica } = this.recovered;
+    return { incarnation, replica, hardState: this.hardState.current, lastEntry };
   }
 
   /** Nothing was ever written to it. */
@@ -109,7 +115,29 @@ export class GroupStore implements StreamLog {
    * 6. the log's begin, in the marker before the segments below it go.
    */
   write(write: GroupWrite): Promise<void> {
-    return this.withFiles(() => this.writeInOrder(write));
+    return this.unlessCorrupt(() => this.withFiles(() => this.writeInOrder(write)));
+  }
+
+  /** Starts the next segment if the open one is full or corrupt. */
+  roll(): Promise<void> {
+    return this.unlessCorrupt(() => this.log.rollIfFull());
+  }
+
+  /** The next write runs `moveAway` instead, with the records that only the journal has. */
+  condemn(damage: FlotillaError, moveAway: NonNullable<GroupStore['moveAway']>): void {
+    this.damage = damage;
+    this.moveAway = moveAway;
+  }
+
+  private async unlessCorrupt(write: () => Promise<void>): Promise<void> {
+    try {
+      if (this.damage === undefined) return await write();
+    } catch (error) {
+      if (this.contain?.(error) !== true) throw error;
+    }
+    const { moveAway } = this;
+    this.moveAway = undefined;
+    await moveAway?.(this.log.heldRecords());
   }
 
   private withFiles(write: () => Promise<void>): Promise<void> {
@@ -138,7 +166,7 @@ export class GroupStore implements StreamLog {
   onlyAppends({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): boolean {
     const isPromised = hardState === undefined || this.hardState.holds(hardState);
     const removes = snapshot !== undefined || truncateAfter !== undefined || cutThrough !== undefined;
-    return records.length > 0 && isPromised && !removes && checkpoints.length === 0;
+    return records.length > 0 && isPromised && !removes && checkpoints.length === 0 && this.damage === undefined;
   }
 
   /** Asserts that these records may be appended. */
@@ -155,7 +183,7 @@ export class GroupStore implements StreamLog {
 
   /** Resolves when the log needs the journal no more. */
   async flush(): Promise<void> {
-    if (this.isHolding) await this.withFiles(() => this.writeLog(undefined, []));
+    if (this.isHolding) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
   }
 
   private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
@@ -263,7 +291,7 @@ export class GroupStore implements StreamLog {
       truncateAfter >= this.committed,
       `record ${truncateAfter + 1} is committed (up to ${this.committed}) and was to be truncated`,
     );
-    const tail = await this.log.tailAt(truncateAfter);
+    const tail = await this.log.tailAt(truncateAfter, { isInWrite: true });
     await this.marker.writeBoth(this.markerAt(tail));
     return tail;
   }

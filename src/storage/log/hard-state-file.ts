@@ -6,6 +6,8 @@ import { type Disk, TwoSlotFile } from '../disk/index.js';
 export interface StoredHardState extends HardState {
   /** The start of the node that opened it last, 0 before the first: tells an older copy of the file, put back. */
   readonly boot: number;
+  /** The replica id. It is stored with the vote, so that a replica cannot lose one and keep the other. */
+  readonly replica?: number | undefined;
 }
 
 /**
@@ -46,13 +48,17 @@ export class HardStateFile {
     return hardStateOf(this.slots.current);
   }
 
+  get replica(): number | undefined {
+    return this.slots.current.replica;
+  }
+
   get lastBoot(): number {
     return this.slots.current.boot;
   }
 
   /** Notes the start that has opened it now. Resolves when both copies are durable. */
   async stamp(boot: number): Promise<void> {
-    if (boot > this.lastBoot) await this.slots.writeBoth({ boot, ...this.current });
+    if (boot > this.lastBoot) await this.slots.writeBoth({ boot, ...this.current, replica: this.replica });
   }
 
   holds({ term: ofState, vote }: HardState): boolean {
@@ -68,7 +74,7 @@ export class HardStateFile {
       state.term > termNow || vote === undefined,
       `a second vote in term ${termNow}: ${vote} has it, and ${state.vote ?? 'none'} was to be written`,
     );
-    await this.slots.writeBoth({ boot: this.lastBoot, ...state });
+    await this.slots.writeBoth({ boot: this.lastBoot, ...state, replica: this.replica });
   }
 
   reopen(): Promise<void> {

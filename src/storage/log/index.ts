@@ -22,6 +22,7 @@ export {
 } from './journal-file.js';
 export { type JournalRemains, readJournalRemains } from './journal-remains.js';
 export type { Marker } from './log-recovery.js';
+export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
 export { lostReplicas, ReplicaNotes } from './replica-notes.js';
 export { Scrubber } from './scrubber.js';
 export { beginOf, stagedPath } from './segment-swap.js';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { FlotillaError, type GroupId } from '../../base/index.js';
+import type { GroupId } from '../../base/index.js';
 import { groupIdsAmong } from '../directory/index.js';
 import type { Disk } from '../disk/index.js';
 
@@ -22,21 +22,10 @@ export class ReplicaNotes {
     this.groupsPath = groupsPath;
   }
 
-  /** Throws DATA_LOSS where a replica is lost. `names`: of the folder of the groups. */
-  requireNoneLost(names: readonly string[]): void {
-    const [lost] = lostReplicas(names);
-    if (lost === undefined) return;
-    throw new FlotillaError(
-      'DATA_LOSS',
-      `${join(this.groupsPath, String(lost))} is missing, but this node had a replica there; ` +
-        `put it back, or discard its events by removing ${this.pathOf(lost)} and then deleting the stream`,
-    );
-  }
-
   /** Makes the notes that a crash has prevented. */
-  async complete(names: readonly string[]): Promise<void> {
+  async complete(names: readonly string[], stored: readonly GroupId[]): Promise<void> {
     const noted = new Set(notedAmong(names));
-    for (const group of groupIdsAmong(names)) if (!noted.has(group)) await this.add(group);
+    for (const group of stored) if (!noted.has(group)) await this.add(group);
   }
 
   async add(group: GroupId): Promise<void> {

@@ -1,10 +1,11 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
+import { systemCodeOf } from '../disk/index.js';
 import type { HealingObserver } from '../segment/index.js';
 import type { SegmentedLog } from './segmented-log.js';
 
 /** Verifies what it reads, and mends what is damaged. */
-type ScrubbedLog = Pick<SegmentedLog, 'sealedRanges' | 'read' | 'removeObsoleteFiles'>;
+type ScrubbedLog = Pick<SegmentedLog, 'sealedRanges' | 'scrubFiles' | 'read' | 'removeObsoleteFiles'>;
 
 export interface ScrubberOptions {
   readonly clock: Clock;
@@ -14,7 +15,7 @@ export interface ScrubberOptions {
 }
 
 /**
- * Reads all sealed segments in the background, over and over, so that damage is
+ * Reads all segments in the background, over and over, so that damage is
  * found, and mended from other nodes, while these still have the records. What
  * is read may come from the operating system's memory: then it is that which was
  * verified, and the disk in a later round.
@@ -51,10 +52,22 @@ export class Scrubber {
   private async round(): Promise<void> {
     // They only take up space, so a failure can wait for the next round.
     for (const log of this.options.logs()) if (!this.stopped) await log.removeObsoleteFiles().catch(() => undefined);
+    for (const log of this.options.logs()) if (!this.stopped) await this.verifyFiles(log);
     for (const log of this.options.logs()) {
       for (const { from, to } of log.sealedRanges()) await this.verify(log, from, to);
     }
     if (!this.stopped) this.planRound(LIMITS.scrubPauseMs);
+  }
+
+  private async verifyFiles(log: ScrubbedLog): Promise<void> {
+    const bytes = await log.scrubFiles().catch((error: unknown) => {
+      // Corruption has been reported, and a file that cannot be opened now can wait for the next round.
+      if (error instanceof FlotillaError || systemCodeOf(error) !== undefined) return 0;
+      throw error;
+    });
+    if (bytes === 0) return;
+    this.options.observer.scrubbed(bytes);
+    await this.pause((1000 * bytes) / LIMITS.scrubBytesPerSecond);
   }
 
   private async verify(log: ScrubbedLog, from: LogIndex, to: LogIndex): Promise<void> {

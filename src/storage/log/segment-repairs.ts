@@ -33,11 +33,13 @@ import type { LogParts } from './segment-list.js';
  * is found again.
  */
 
+const SEAL_POLL_MS = 20;
+
 const rebuildingPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilding');
 const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilt');
 
 /**
- * Repairs the damaged sealed segments of one log, one at a time, for any reader that meets the damage: a consumer, the
+ * Repairs the damaged segments of one log, one at a time, for any reader that meets the damage: a consumer, the
  * leader that replicates, a search, the scrub.
  */
 export class SegmentRepairs {
@@ -65,7 +67,7 @@ export class SegmentRepairs {
     const { segments, settings } = this.parts;
     const { clock, healing } = settings;
     const deadlineMs = clock.nowMs() + LIMITS.repairWaitMs;
-    if (!damage.segment.isSealed) throw beyondRepair(damage);
+    if (!damage.segment.isSealed || damage.segment.awaitsSeal) await this.sealEarly(damage, deadlineMs);
     while (healing.source !== undefined) {
       // It may have been removed, or another may have taken its place.
       if (this.closed || !segments.includes(damage.segment) || !damage.segment.isSealed) return;
@@ -76,6 +78,20 @@ export class SegmentRepairs {
     }
     if (healing.source !== undefined) this.requireSpace(damage.segment);
     throw beyondRepair(damage);
+  }
+
+  /** The open segment's footer is still known from memory, so once sealed, it can be rebuilt like any other. */
+  private async sealEarly(damage: SegmentDamage, deadlineMs: number): Promise<void> {
+    const { clock, healing, wakeWriter } = this.parts.settings;
+    const { segment } = damage;
+    if (healing.source === undefined || wakeWriter === undefined) throw beyondRepair(damage);
+    this.requireSpace(segment);
+    if (!segment.awaitsSeal) wakeWriter();
+    segment.awaitsSeal = true;
+    while (segment.awaitsSeal && !segment.isRetired && !this.closed) {
+      if (clock.nowMs() > deadlineMs) throw beyondRepair(damage);
+      await new Promise<void>((resolve) => clock.after(SEAL_POLL_MS, resolve));
+    }
   }
 
   /** A write that finds no space would stop the node, and each start would meet the same damage. */

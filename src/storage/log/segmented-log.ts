@@ -17,6 +17,7 @@ import {
   type IndexedMembership,
   type LogRecord,
   type LogTail,
+  openRecord,
   tailAfter,
 } from '../../wire/index.js';
 import { removeDirectories } from '../disk/index.js';
@@ -32,6 +33,7 @@ import {
   segmentName,
   staggeredSegmentBytes,
 } from '../segment/index.js';
+import { scrubFiles } from './file-scrub.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
 import { isWorthRewriting, recordsToKeep } from './log-rewrite.js';
@@ -91,11 +93,13 @@ export class SegmentedLog {
   }
 
   /** What a log that ends at `index` ends with. */
-  async tailAt(index: LogIndex): Promise<LogTail> {
+  async tailAt(index: LogIndex, { isInWrite = false } = {}): Promise<LogTail> {
     if (index === this.tail.index) return this.tail;
     const next = this.segments.all.find((segment) => segment.before.index === index);
     if (next !== undefined) return next.before;
-    const [record] = await this.read(index, index, 1);
+    const { youngest } = this.segments;
+    // Repairing the open segment needs the writer, so a write cannot wait for that.
+    const [record] = await (isInWrite && index > youngest.before.index ? youngest : this).read(index, index, 1);
     return tailAfter(present(record, 'a read returns at least one record'));
   }
 
@@ -108,6 +112,10 @@ export class SegmentedLog {
   hold(records: readonly LogRecord[]): void {
     this.segments.youngest.hold(records);
     this.noteMemberships(records);
+  }
+
+  heldRecords(): LogRecord[] {
+    return this.segments.youngest.held.map(({ bytes }) => openRecord(bytes));
   }
 
   requireFollowing(after: LogTail, records: readonly LogRecord[]): void {
@@ -197,10 +205,11 @@ export class SegmentedLog {
 
   /** Seals a full segment and begins the next one. Not in the path of a write: its callers have been answered. */
   async rollIfFull(): Promise<void> {
-    const { bytes } = this.segments.youngest;
+    const { bytes, awaitsSeal, before, tail } = this.segments.youngest;
+    const isEarly = awaitsSeal && tail.index > before.index;
     const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
-    if (bytes >= segmentBytes / 2 && this.prepared === undefined) this.prepare();
-    if (bytes < segmentBytes) return;
+    if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
+    if (bytes < segmentBytes && !isEarly) return;
     const prepared = await present(this.prepared, 'the next segment is prepared when this one is half full');
     await this.settling;
     const full = this.segments.youngest;
@@ -214,6 +223,9 @@ export class SegmentedLog {
     });
     this.prepared = undefined;
     this.segments.push(next);
+    full.awaitsSeal = false;
+    // Settling could make LevelDB read corrupt blocks, or drop the only intact copy from its memory.
+    if (isEarly) return;
     this.settling = full.settle().catch((error: unknown) => {
       // One that was removed or replaced meanwhile needs it no more.
       if (!full.isRetired) this.settings.onFailure(error);
@@ -282,6 +294,11 @@ export class SegmentedLog {
   /** Bytes of the records in all segments. */
   get bytes(): number {
     return this.segments.all.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Verifies and repairs the files that a read would not check. Returns the size of the verified records. */
+  scrubFiles(): Promise<number> {
+    return scrubFiles(this.parts, this.repairs);
   }
 
   /** First and last index of each sealed segment, oldest first. */

@@ -1,16 +1,20 @@
 import { join } from 'node:path';
-import type { GroupId } from '../../base/index.js';
+import type { FlotillaError, GroupId } from '../../base/index.js';
 import { type HardState, isBehind, type LastEntry } from '../../raft/index.js';
 import { groupIdsAmong } from '../directory/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import { type Disk, isDamage, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
 
 const SUFFIX = '.tombstone';
+
+export const tombstoneName = (group: GroupId): string => `${group}${SUFFIX}`;
 
 /** What a replica had promised when it was removed. */
 export interface Tombstone {
   readonly incarnation: string;
   readonly hardState: HardState;
   readonly lastEntry: LastEntry;
+  /** The replica id, which a later replica inherits with the promises. */
+  readonly replica?: number | undefined;
 }
 
 /**
@@ -27,12 +31,17 @@ export class Tombstones {
     this.groupsPath = groupsPath;
   }
 
-  /** Reads the tombstones among the `names` in the folder of the groups. Throws DATA_LOSS where one is damaged. */
-  async load(names: readonly string[]): Promise<void> {
+  /** Reads the tombstones among `names`. A corrupt one is added to `corrupt`; without that map, it throws DATA_LOSS. */
+  async load(names: readonly string[], corrupt?: Map<GroupId, FlotillaError>): Promise<void> {
     const stems = names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length));
     for (const group of groupIdsAmong(stems)) {
-      const tombstone = await readCheckedFile<Tombstone>(this.disk, this.pathOf(group));
-      if (tombstone !== undefined) this.known.set(group, tombstone);
+      try {
+        const tombstone = await readCheckedFile<Tombstone>(this.disk, this.pathOf(group));
+        if (tombstone !== undefined) this.known.set(group, tombstone);
+      } catch (error) {
+        if (corrupt === undefined || !isDamage(error)) throw error;
+        corrupt.set(group, error);
+      }
     }
   }
 
@@ -59,6 +68,6 @@ export class Tombstones {
   }
 
   private pathOf(group: GroupId): string {
-    return join(this.groupsPath, `${group}${SUFFIX}`);
+    return join(this.groupsPath, tombstoneName(group));
   }
 }

@@ -96,6 +96,13 @@ export class Writer {
     this.writing = undefined;
   }
 
+  private settle(call: WaitingWrite): void {
+    let damage: FlotillaError | undefined;
+    for (const { group } of call.requests) damage ??= this.options.stores.get(group)?.damage;
+    if (damage === undefined) call.resolve();
+    else call.reject(damage);
+  }
+
   private async write(calls: readonly WaitingWrite[]): Promise<void> {
     if (this.failure !== undefined) return;
     const writes: StoreWrite[] = [];
@@ -108,8 +115,8 @@ export class Writer {
     for (const { bytes } of calls) this.bytesWritten += bytes;
     // A marker may have failed beside this write.
     if (this.failure !== undefined) return;
-    for (const call of calls) call.resolve();
-    for (const { store } of writes) await store.log.rollIfFull();
+    for (const call of calls) this.settle(call);
+    for (const { store } of writes) await store.roll();
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
     // A table that finds no space would end all writes to its database.

@@ -14,7 +14,7 @@ import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** What the storage tells of damage and its repair: for logs and metrics. */
 export interface HealingObserver {
-  /** A record in a sealed segment is damaged; none of it is served. */
+  /** A record in a segment is damaged; none of it is served. */
   damaged(group: GroupId, segment: string, damage: FlotillaError): void;
   /** The segment was rebuilt, with so many records of other nodes. */
   repaired(
@@ -24,7 +24,7 @@ export interface HealingObserver {
   ): void;
   /** It could not be, for now. */
   notRepaired(group: GroupId, segment: string, reason: string): void;
-  /** So much of the sealed segments was verified in the background. */
+  /** So much of the log was verified in the background. */
   scrubbed(bytes: number): void;
 }
 
@@ -53,6 +53,10 @@ export interface DatabaseSettings {
   readonly openDatabases: OpenDatabaseCache;
   readonly tableReaders: OpenDatabaseCache;
   readonly healing: Healing;
+  /** Quarantines the replica if `error` reports corruption. Returns whether it is being quarantined. */
+  readonly contain?: (error: unknown) => boolean;
+  /** Queues an empty write, after which the writer seals a full or corrupt segment. */
+  readonly wakeWriter?: () => void;
   /** Opening a LevelDB writes; where that fails the node must stop as after every failed write. */
   readonly onFailure: (error: unknown) => void;
 }

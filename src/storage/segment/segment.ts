@@ -51,11 +51,13 @@ type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes'>;
 export class Segment {
   readonly directory: string;
   readonly header: SegmentHeader;
-  private readonly database: SegmentDatabase;
+  readonly database: SegmentDatabase;
+  /** Corruption was found while it was open, so it is sealed early for repair. */
+  awaitsSeal = false;
   private readonly disk: DatabaseSettings['disk'];
   private contents: SegmentContents | Sealed;
   /** The last records, where the database does not have them yet. */
-  private held: DatabaseEntry[] = [];
+  held: DatabaseEntry[] = [];
 
   private constructor(
     directory: string,

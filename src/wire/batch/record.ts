@@ -7,7 +7,6 @@ import {
   type LogIndex,
   logIndex,
   readUint64,
-  type Seat,
   type Term,
   term,
   viewOf,
@@ -15,7 +14,7 @@ import {
 } from '../../base/index.js';
 import { readBatch, type StoredBatch } from '../../event/index.js';
 import { type RecordKind, recordKindOf, traitsOf } from '../../machine/index.js';
-import type { Configuration, EntryInfo } from '../../raft/index.js';
+import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js';
 
 /**
  * A log record: one Raft entry in the envelope in which it travels and is stored.
@@ -242,7 +241,7 @@ export function partsOf(record: LogRecord): StoredBatch[] {
 
 /** What a configuration record holds: which actors vote and listen, and which nodes these are. */
 export interface Membership extends Configuration {
-  readonly members: readonly Seat[];
+  readonly members: readonly ReplicaSeat[];
 }
 
 /** A membership and the index of the record that put it in force; 0 for the one that the group was created with. */
@@ -252,7 +251,7 @@ export interface IndexedMembership {
 }
 
 export function encodeMembership({ voters, outgoing, learners, members }: Membership): Buffer {
-  const seats = members.map(({ actor, instance }) => ({ actor, instance }));
+  const seats = members.map(({ actor, instance, replica }) => ({ actor, instance, replica }));
   return Buffer.from(JSON.stringify({ voters, outgoing, learners, members: seats }));
 }
 

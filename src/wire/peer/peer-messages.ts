@@ -14,7 +14,8 @@ export interface PeerMessage {
 type WireMessage = NonNullable<proto.DeliverRequest['message']>;
 
 export function peerMessageToProto({ group, message, records }: PeerMessage): proto.DeliverRequest {
-  return { group, message: toWire(message, records), more: [] };
+  const { fromReplica, toReplica } = message;
+  return { group, message: toWire(message, records), more: [], fromReplica, toReplica };
 }
 
 /** Says that the sender's node is alive. */
@@ -58,6 +59,8 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
       return { $case: 'snapshot', value: message };
     case 'snapshot-result':
       return { $case: 'snapshotResult', value: message };
+    case 'replica-notice':
+      return { $case: 'replicaNotice', value: message };
     default:
       return unreachable(message);
   }
@@ -76,9 +79,13 @@ export function peerMessageFromProto(request: proto.DeliverRequest): PeerMessage
   if (wire.$case === 'proof') throw invalidArgument('message: a proof must be sent first and only once');
   if (wire.$case === 'append') {
     const records = openRecords(wire.value);
-    return { group, message: appendFromWire(wire.value, records), records };
+    return { group, message: addressed(appendFromWire(wire.value, records), request), records };
   }
-  return { group, message: fromWire(wire), records: [] };
+  return { group, message: addressed(fromWire(wire), request), records: [] };
+}
+
+function addressed(message: Message, { fromReplica, toReplica }: proto.DeliverRequest): Message {
+  return fromReplica === undefined && toReplica === undefined ? message : { ...message, fromReplica, toReplica };
 }
 
 /** What a message of a type consists of; the numbers that arrive are not told apart yet. */
@@ -119,6 +126,8 @@ function fromWire(
       return received('snapshot', wire.value);
     case 'snapshotResult':
       return received('snapshot-result', wire.value);
+    case 'replicaNotice':
+      return received('replica-notice', { ...wire.value, term: 0 });
     default:
       return unreachable(wire);
   }

@@ -87,7 +87,7 @@ test(
     rmSync(join(databaseOf(cluster, one, 'open'), 'CURRENT'));
     one.start();
     await whole(cluster, client, one, 300);
-    assert.ok(wrote(one, 'quarantining it and rejoining the cluster'));
+    assert.ok(wrote(one, 'a replica is corrupt and was quarantined'));
     assert.deepEqual(
       readdirSync(folderOf(cluster, one)).filter((name) => name.startsWith('damaged-')),
       ['damaged-1'],
@@ -169,7 +169,7 @@ test(
     const named = /damaged-1: [^:]* no reachable majority: logs \(group 2\), pair-b \(group 5\)\./;
     for (let time = 0; time < 2; time++) {
       await node.kill('SIGKILL');
-      rmSync(join(folderOf(cluster, node), 'groups', '1', 'hard-state'));
+      rmSync(join(folderOf(cluster, node), 'identity'));
       await cluster.start();
       assert.ok(readdirSync(folderOf(cluster, node)).includes('damaged-1'));
       await until('the node names the streams that have lost their majority', async () =>

@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
 import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
 import { diskBudget } from '../../../src/storage/disk/index.js';
-import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
+import { type LevelStorage, openStorage, type QuarantinePolicy } from '../../../src/storage/index.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
 
@@ -16,6 +16,7 @@ export class SimulatedNode {
   isDiskOk = true;
   /** The budget of open databases from the next start on. Default: unlimited. */
   databases: number | undefined;
+  quarantine: QuarantinePolicy | undefined;
   /** Of files, directories and databases. */
   syncs = 0;
   private readonly queue = new EventQueue();
@@ -54,6 +55,7 @@ export class SimulatedNode {
       machines: MACHINES,
       disk,
       segmentBytes,
+      quarantine: this.quarantine,
       isDiskOk: () => this.isDiskOk,
     });
   }

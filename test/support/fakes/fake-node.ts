@@ -323,6 +323,7 @@ const NO_STATUS: proto.NodeStatus = {
   streams: 0,
   ledStreams: 0,
   leaderlessStreams: 0,
+  quarantinedReplicas: [],
   storedBytes: 0,
   drained: false,
   away: false,

@@ -105,6 +105,16 @@ export interface NodeStatus {
   drained: boolean;
   away: boolean;
   storedBytes: number;
+  quarantinedReplicas: QuarantinedReplica[];
+}
+
+export interface QuarantinedReplica {
+  stream: string;
+  group: number;
+  state: string;
+  reason: string;
+  path: string;
+  sinceMs: number;
 }
 
 function createBaseListMembersRequest(): ListMembersRequest {
@@ -1026,6 +1036,7 @@ function createBaseNodeStatus(): NodeStatus {
     drained: false,
     away: false,
     storedBytes: 0,
+    quarantinedReplicas: [],
   };
 }
 
@@ -1075,6 +1086,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.storedBytes !== 0) {
       writer.uint32(120).uint64(message.storedBytes);
+    }
+    for (const v of message.quarantinedReplicas) {
+      QuarantinedReplica.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1210,6 +1224,115 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.storedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.quarantinedReplicas.push(QuarantinedReplica.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuarantinedReplica(): QuarantinedReplica {
+  return { stream: "", group: 0, state: "", reason: "", path: "", sinceMs: 0 };
+}
+
+export const QuarantinedReplica: MessageFns<QuarantinedReplica> = {
+  encode(message: QuarantinedReplica, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.group !== 0) {
+      writer.uint32(16).uint64(message.group);
+    }
+    if (message.state !== "") {
+      writer.uint32(26).string(message.state);
+    }
+    if (message.reason !== "") {
+      writer.uint32(34).string(message.reason);
+    }
+    if (message.path !== "") {
+      writer.uint32(42).string(message.path);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(48).uint64(message.sinceMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuarantinedReplica {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuarantinedReplica();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.group = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.uint64());
             continue;
           }
         }

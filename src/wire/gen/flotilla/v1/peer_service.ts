@@ -88,8 +88,15 @@ export interface DeliverRequest {
     | { $case: "clockRequest"; value: ClockRequest }
     | { $case: "clockAnswer"; value: ClockAnswer }
     | { $case: "proof"; value: Proof }
+    | { $case: "replicaNotice"; value: ReplicaNotice }
     | undefined;
   more: DeliverRequest[];
+  fromReplica?: number | undefined;
+  toReplica?: number | undefined;
+}
+
+export interface ReplicaNotice {
+  rejected?: number | undefined;
 }
 
 export interface NodeHeartbeat {
@@ -878,7 +885,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
 };
 
 function createBaseDeliverRequest(): DeliverRequest {
-  return { group: 0, message: undefined, more: [] };
+  return { group: 0, message: undefined, more: [], fromReplica: undefined, toReplica: undefined };
 }
 
 export const DeliverRequest: MessageFns<DeliverRequest> = {
@@ -932,9 +939,18 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
       case "proof":
         Proof.encode(message.message.value, writer.uint32(146).fork()).join();
         break;
+      case "replicaNotice":
+        ReplicaNotice.encode(message.message.value, writer.uint32(154).fork()).join();
+        break;
     }
     for (const v of message.more) {
       DeliverRequest.encode(v!, writer.uint32(122).fork()).join();
+    }
+    if (message.fromReplica !== undefined) {
+      writer.uint32(160).uint64(message.fromReplica);
+    }
+    if (message.toReplica !== undefined) {
+      writer.uint32(168).uint64(message.toReplica);
     }
     return writer;
   },
@@ -1080,12 +1096,82 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
             message.message = { $case: "proof", value: Proof.decode(reader, reader.uint32()) };
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.message = { $case: "replicaNotice", value: ReplicaNotice.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
             }
 
             message.more.push(DeliverRequest.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.fromReplica = longToNumber(reader.uint64());
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.toReplica = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReplicaNotice(): ReplicaNotice {
+  return { rejected: undefined };
+}
+
+export const ReplicaNotice: MessageFns<ReplicaNotice> = {
+  encode(message: ReplicaNotice, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.rejected !== undefined) {
+      writer.uint32(8).uint64(message.rejected);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicaNotice {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicaNotice();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.rejected = longToNumber(reader.uint64());
             continue;
           }
         }

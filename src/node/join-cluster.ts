@@ -1,0 +1,29 @@
+import type { GroupId, Member } from '../base/index.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, missingGroups, NO_MEMBERS } from '../cluster/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
+import { CLUSTER_KIND } from '../machine/cluster/index.js';
+import { STREAM_KIND } from '../machine/stream/index.js';
+import type { Founded } from '../peer/index.js';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
+import type { Membership } from '../wire/index.js';
+import type { NodeParts } from './cluster-member.js';
+
+/**
+ * Creates the two Raft groups that every member has, and then records the membership. On later starts, it only replaces
+ * those of the two that were quarantined.
+ */
+export async function joinCluster({ storage, directory }: NodeParts, self: Member, founded: Founded): Promise<void> {
+  const { clusterId } = founded;
+  const create = async (group: GroupId, membership: Membership): Promise<void> => {
+    const [name, kind] = group === CLUSTER_GROUP ? [CLUSTER_GROUP_NAME, CLUSTER_KIND] : [DEFAULT_STREAM, STREAM_KIND];
+    await storage.createGroup({ group, incarnation: incarnationOf(clusterId, name), machine: kind.name, membership });
+  };
+  if (directory.identity.clusterId !== undefined) {
+    for (const group of missingGroups(storage.groups())) await create(group, NO_MEMBERS);
+    return;
+  }
+  for (const group of [CLUSTER_GROUP, DEFAULT_GROUP]) await create(group, founded.membership);
+  await directory.follow(clusterId, self, founded);
+  if (founded.migratedKeys !== undefined) await directory.known.pin(founded.migratedKeys);
+  await directory.joinCluster(clusterId);
+}

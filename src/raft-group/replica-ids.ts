@@ -1,0 +1,141 @@
+import { type ActorId, type GroupId, type LogIndex, type Seat, sameSeat, type Term, term } from '../base/index.js';
+import {
+  type Configuration,
+  isFromLeaderOrCandidate,
+  type Message,
+  type RaftCore,
+  type ReplicaNotice,
+  type ReplicaSeat,
+  replicaSeat,
+} from '../raft/index.js';
+import type { LogRecord } from '../wire/index.js';
+import type { PeerTransport, RecoveredGroup } from './ports.js';
+
+/** Stands for the absent id of an original replica in `ReplicaNotice.rejected`. */
+const ORIGINAL = 0;
+
+export interface ReplicaIdsOptions {
+  readonly group: GroupId;
+  readonly own: number | undefined;
+  readonly core: Pick<RaftCore, 'configuration' | 'configurations' | 'role' | 'term'>;
+  readonly transport: PeerTransport;
+  /** This leader has learned of a replica that waits to be admitted. */
+  readonly onWaiting: () => void;
+}
+
+/**
+ * Keeps a replacement replica from being taken for its predecessor, whose votes and records it has lost. It adds
+ * replica ids to a Raft group's messages and checks them on receipt. ADR 23 has the safety argument.
+ */
+export class ReplicaIds implements PeerTransport {
+  private readonly options: ReplicaIdsOptions;
+  /** Replacements that rejected this node's messages, and the term in which it led then. */
+  private readonly replacements = new Map<ActorId, { readonly seat: ReplicaSeat; readonly term: Term }>();
+  private readonly unlisted = new Set<ActorId>();
+  private wasAdmitted: boolean;
+
+  constructor(options: ReplicaIdsOptions) {
+    this.options = options;
+    this.wasAdmitted = options.own === undefined;
+  }
+
+  /** The id of this node's replica. Undefined for an original replica. */
+  get own(): number | undefined {
+    return this.options.own;
+  }
+
+  /** Whether this replica is an original, or a configuration up to the committed `index` lists it. */
+  isAdmittedAt(index: LogIndex): boolean {
+    this.wasAdmitted ||= this.options.core.configurations.all.some(
+      (each) => each.index <= index && lists(each.configuration, this.own),
+    );
+    return this.wasAdmitted;
+  }
+
+  /**
+   * The replica in the latest configuration that lists this actor. Earlier configurations matter because a leader keeps
+   * replicating to a removed member until the removal commits.
+   */
+  seatOf(actor: ActorId): ReplicaSeat | undefined {
+    const { all } = this.options.core.configurations;
+    for (let at = all.length - 1; at >= 0; at--) {
+      const seat = all[at]?.configuration.members?.find((member) => member.actor === actor);
+      if (seat !== undefined) return seat;
+    }
+    return undefined;
+  }
+
+  /** The replica that a node has now, as far as this leader knows. If that is outdated, the node rejects it. */
+  currentOn(node: Seat): ReplicaSeat {
+    const replacement = this.replacements.get(node.actor);
+    const seat = replacement?.term === this.options.core.term ? replacement.seat : this.seatOf(node.actor);
+    return replicaSeat(node, seat !== undefined && sameSeat(seat, node) ? seat.replica : undefined);
+  }
+
+  /** The members of the configuration that no longer exist. */
+  get replaced(): ReplicaSeat[] {
+    const { members = [] } = this.options.core.configuration;
+    return members.filter((seat) => this.currentOn(seat).replica !== seat.replica);
+  }
+
+  /** Returns and forgets the actors that announced a replacement while the configuration did not list them. */
+  takeUnlisted(): ActorId[] {
+    const actors = [...this.unlisted];
+    this.unlisted.clear();
+    return actors;
+  }
+
+  /** Notifies a peer that this node's previous replica is gone. */
+  announce(to: ActorId): void {
+    this.notify(to, undefined);
+  }
+
+  send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean {
+    const { own: fromReplica, transport } = this.options;
+    const toReplica = this.seatOf(to)?.replica;
+    const hasIds = fromReplica !== undefined || toReplica !== undefined;
+    return transport.send(to, group, hasIds ? { ...message, fromReplica, toReplica } : message, records);
+  }
+
+  /** Whether consensus may see a message. A leader or candidate that addresses another replica is notified. */
+  accepts(from: ActorId, message: Message): boolean {
+    if (isFromLeaderOrCandidate(message)) {
+      if (message.toReplica === this.own) return true;
+      this.notify(from, message.toReplica ?? ORIGINAL);
+      return false;
+    }
+    const seat = this.seatOf(from);
+    const isExpected = seat === undefined || seat.replica === message.fromReplica;
+    if (message.type !== 'replica-notice') return isExpected;
+    if (this.options.core.role === 'leader') this.noteReplacement(from, message);
+    return !isExpected;
+  }
+
+  private noteReplacement(from: ActorId, { rejected, fromReplica }: ReplicaNotice & Message): void {
+    const { core, onWaiting } = this.options;
+    const seat = core.configuration.members?.find(({ actor }) => actor === from);
+    if (seat === undefined) {
+      if (rejected !== undefined) return;
+      this.unlisted.add(from);
+    } else {
+      // A delayed notice rejects an older id, so it cannot displace a later replacement.
+      if (rejected !== (seat.replica ?? ORIGINAL) || this.currentOn(seat).replica === fromReplica) return;
+      this.replacements.set(from, { seat: replicaSeat(seat, fromReplica), term: core.term });
+    }
+    onWaiting();
+  }
+
+  private notify(to: ActorId, rejected: number | undefined): void {
+    this.send(to, this.options.group, { type: 'replica-notice', term: term(0), rejected }, []);
+  }
+}
+
+/** As {@link ReplicaIds.isAdmittedAt}, for a log that was just opened. */
+export function isAdmitted({ replica, memberships, commitIndex }: RecoveredGroup): boolean {
+  if (replica === undefined) return true;
+  return memberships.some(({ index, membership }) => index <= commitIndex && lists(membership, replica));
+}
+
+function lists({ members = [] }: Configuration, replica: number | undefined): boolean {
+  return members.some((seat) => seat.replica === replica);
+}

@@ -1,0 +1,22 @@
+import type { ActorId } from '../../base/index.js';
+import type { LogRecord } from '../../wire/index.js';
+import type { ObservedGroup } from '../checks/observed-group.js';
+import type { Cluster } from '../runtime/cluster.js';
+
+/** Whether the other replicas are a quorum without `actor` in every configuration that may be in effect. */
+export function canSpare(cluster: Cluster, observed: ObservedGroup, actor: ActorId, staying: ActorId[]): boolean {
+  // Members leave one by one and in any order, so the damaged node may be the last of them.
+  const others = staying.filter((each) => each !== actor);
+  const spares = (half: readonly ActorId[]): boolean =>
+    half.length === 0 || half.filter((each) => others.includes(each)).length >= 2;
+  const committed = lastConfigurationIn(observed.history.records);
+  return [...cluster.hosts.keys()].every((each) => {
+    const { group, records, configurationBefore } = observed.replicaOf(each);
+    const { voters, outgoing } = group?.membership ?? configurationBefore;
+    return lastConfigurationIn(records) < committed || (spares(voters) && spares(outgoing));
+  });
+}
+
+function lastConfigurationIn(records: readonly LogRecord[]): number {
+  return records.findLast(({ kind }) => kind === 'configuration')?.index ?? 0;
+}

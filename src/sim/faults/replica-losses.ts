@@ -1,0 +1,92 @@
+import { posix } from 'node:path';
+import { FlotillaError, type GroupId, type Random } from '../../base/index.js';
+import { CLUSTER_GROUP } from '../../cluster/index.js';
+import { DEFAULT_GROUP } from '../../stream/index.js';
+import { between, pick } from '../draws.js';
+import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedHost } from '../runtime/simulated-host.js';
+import type { Operators } from '../workloads/operators.js';
+import { canSpare } from './can-spare.js';
+
+/** A replica cannot vote without any of these. The empty name is its whole directory. */
+const VITAL_FILES = ['hard-state', 'marker', 'segments', ''];
+
+/**
+ * Destroys single replicas, on stopped and on running nodes. Each Raft group keeps a majority, so the cluster must heal
+ * without an operator. The two groups may lose replicas on different nodes at once.
+ */
+export class ReplicaLosses {
+  private readonly cluster: Cluster;
+  private readonly operators: Operators;
+  private readonly random: Random;
+  private readonly healing = new Map<GroupId, SimulatedHost>();
+
+  constructor(cluster: Cluster, operators: Operators, random: Random) {
+    this.cluster = cluster;
+    this.operators = operators;
+    this.random = random;
+  }
+
+  /** Whether a lost replica has no voting replacement yet. */
+  get isHealing(): boolean {
+    return this.healing.size > 0;
+  }
+
+  begin(): void {
+    this.cluster.replicaLosses = this;
+    this.cluster.after(between(this.random, 20, 300), () => this.act());
+  }
+
+  /** Kills the host's process, deletes a vital file of one replica, and restarts it. */
+  destroy(host: SimulatedHost, group: GroupId): void {
+    this.cluster.crash(host, false);
+    const path = posix.join(host.pathOf(group), pick(this.random, VITAL_FILES));
+    const parent = host.disk.find(posix.dirname(path));
+    if (parent?.kind === 'directory') {
+      parent.remove(posix.basename(path));
+      parent.sync();
+    }
+    this.cluster.restartAfter(between(this.random, 1, 40), host);
+  }
+
+  private act(): void {
+    const { cluster, random } = this;
+    this.begin();
+    for (const [group, host] of this.healing) this.checkHealed(group, host);
+    if (cluster.calm) return;
+    const group = random() < 0.6 ? DEFAULT_GROUP : CLUSTER_GROUP;
+    const host = this.victimIn(group);
+    if (host === undefined || !host.hasGroups) return;
+    this.healing.set(group, host);
+    if (random() < 0.5 || host.stream === undefined || host.pausedUntilMs > cluster.queue.nowMs)
+      this.destroy(host, group);
+    else host.storage?.quarantine.contain(group, new FlotillaError('DATA_LOSS', 'simulated corruption'));
+    if (random() < 0.4) cluster.after(100 * random(), () => this.interrupt(host));
+  }
+
+  /** Prefers the leader, and sometimes destroys a replacement before it votes. */
+  private victimIn(group: GroupId): SimulatedHost | undefined {
+    const { cluster, random } = this;
+    if (this.healing.has(group)) return random() < 0.1 ? this.healing.get(group) : undefined;
+    const observed = cluster.observed(group);
+    if (cluster.state.members.length === 0 || random() < 0.5) return undefined;
+    const { actor } = (random() < 0.4 && observed.leader) || pick(random, cluster.state.members);
+    return canSpare(cluster, observed, actor, this.operators.staying) ? cluster.hosts.get(actor) : undefined;
+  }
+
+  /** Crashes the node while it moves the replica, creates the replacement or rejoins. */
+  private interrupt(host: SimulatedHost): void {
+    if (this.cluster.calm) return;
+    this.cluster.crash(host, this.random() < 0.5);
+    this.cluster.restartAfter(between(this.random, 1, 40), host);
+  }
+
+  private checkHealed(group: GroupId, { actor, stream, storage }: SimulatedHost): void {
+    if (this.cluster.hosts.has(actor)) {
+      if (stream === undefined || storage?.quarantine.notes.has(group) || storage?.quarantine.isCondemned(group))
+        return;
+      this.cluster.figures.rejoins++;
+    }
+    this.healing.delete(group);
+  }
+}

@@ -1,0 +1,41 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../../base/index.js';
+import { type DatabaseFault, type IndexRange, isDamage, systemCodeOf } from '../disk/index.js';
+import { liveTables } from './manifest.js';
+import { indexesPutBy, readLog } from './recovery-check.js';
+import { holesIn } from './table-check.js';
+
+/** See `Disk.checkDatabase`. */
+export async function checkLevelFiles(directory: string, required: IndexRange): Promise<DatabaseFault | undefined> {
+  try {
+    return await firstFault(directory, required);
+  } catch (error) {
+    if (!isDamage(error) && systemCodeOf(error) !== 'ENOENT') throw error;
+    return { problem: messageOf(error), isInTable: false };
+  }
+}
+
+async function firstFault(directory: string, { first, last }: IndexRange): Promise<DatabaseFault | undefined> {
+  const tables = await liveTables(directory);
+  const paths = (await readdir(directory)).map((name) => join(directory, name));
+  for (const table of tables) {
+    if (!paths.includes(table.path)) return { problem: `${table.path} is missing`, isInTable: false };
+    const [hole] = await holesIn(table);
+    if (hole !== undefined) return { problem: hole.what, isInTable: true };
+  }
+  const logged = new Set<number>();
+  let problem: string | undefined;
+  for (const path of paths.filter((each) => each.endsWith('.log'))) {
+    const { records, fault } = await readLog(path);
+    for (const record of records) for (const index of indexesPutBy(record)) logged.add(index);
+    // A fault at the end may be a write in progress, so it counts only if a required record is missing.
+    if (fault !== undefined) problem = `${path} is corrupt at byte ${fault.offset}`;
+    if (problem !== undefined && fault?.isFollowed === true) return { problem, isInTable: false };
+  }
+  for (let index = first; index <= last; index++) {
+    if (logged.has(index) || tables.some((table) => table.first <= index && index <= table.last)) continue;
+    return { problem: problem ?? `record ${index} is missing from ${directory}`, isInTable: false };
+  }
+  return undefined;
+}

@@ -1,0 +1,65 @@
+import { dirname, join } from 'node:path';
+import type { GroupId } from '../../base/index.js';
+import type { QuarantineNote } from '../../raft-group/index.js';
+import type { LogRecord } from '../../wire/index.js';
+import { groupIdsAmong, nextSetAsidePath } from '../directory/index.js';
+import { type Disk, readCheckedFile, replaceCheckedFile, unlessDamaged } from '../disk/index.js';
+import { writeJournal } from './journal-file.js';
+import { tombstoneName } from './tombstones.js';
+
+const SUFFIX = '.quarantined';
+
+/** Safety depends only on the existence of a note, so a corrupt one still counts. */
+const UNREADABLE: QuarantineNote = { reason: 'the quarantine note is corrupt', path: '', atMs: 0 };
+
+export function quarantineNotePath(groupsPath: string, group: GroupId): string {
+  return join(groupsPath, `${group}${SUFFIX}`);
+}
+
+/** While a Raft group has a note, its directory in `groupsPath` is absent or holds an incomplete replacement. */
+export async function readQuarantineNotes(
+  disk: Disk,
+  groupsPath: string,
+  listed?: readonly string[],
+): Promise<Map<GroupId, QuarantineNote>> {
+  const names = (listed ?? (await disk.list(groupsPath))).filter((name) => name.endsWith(SUFFIX));
+  const notes = new Map<GroupId, QuarantineNote>();
+  for (const group of groupIdsAmong(names.map((name) => name.slice(0, -SUFFIX.length)))) {
+    const found = await unlessDamaged(readCheckedFile<QuarantineNote>(disk, quarantineNotePath(groupsPath, group)));
+    const { reason, path, atMs } = found ?? UNREADABLE;
+    notes.set(group, { reason, path, atMs });
+  }
+  return notes;
+}
+
+export interface CorruptReplica extends Omit<QuarantineNote, 'path'> {
+  readonly group: GroupId;
+  /** Its records in the node's journal, which is about to drop them. */
+  readonly journaled: readonly LogRecord[];
+}
+
+/**
+ * Moves a closed replica, unchanged, to a new `damaged-<n>/`. A crash before the rename leaves the replica for the next
+ * start to verify. After the rename, the note ensures that the replacement gets a new replica id.
+ */
+export async function moveToQuarantine(
+  disk: Disk,
+  groupsPath: string,
+  { group, journaled, reason, atMs }: CorruptReplica,
+): Promise<QuarantineNote> {
+  const nodePath = dirname(groupsPath);
+  const path = await nextSetAsidePath(disk, nodePath);
+  const note = { reason, path, atMs };
+  await disk.makeDirectory(path);
+  await disk.syncDirectory(nodePath);
+  if (journaled.length > 0) await writeJournal(disk, path, new Map([[group, [...journaled]]]));
+  for (const folder of [path, groupsPath]) await replaceCheckedFile(disk, quarantineNotePath(folder, group), note);
+  const names = await disk.list(groupsPath);
+  // The tombstone goes last: without it, the replica could vote against an earlier promise.
+  for (const name of [String(group), tombstoneName(group)].filter((each) => names.includes(each))) {
+    await disk.rename(join(groupsPath, name), join(path, name));
+    await disk.syncDirectory(path);
+    await disk.syncDirectory(groupsPath);
+  }
+  return note;
+}

@@ -1,0 +1,171 @@
+import { join } from 'node:path';
+import { FlotillaError, type GroupId, present } from '../base/index.js';
+import { type QuarantineNote, type ReplicaQuarantine, Semaphore } from '../raft-group/index.js';
+import type { LogRecord } from '../wire/index.js';
+import { groupIdsAmong } from './directory/index.js';
+import { isDamage } from './disk/index.js';
+import {
+  type GroupSettings,
+  type GroupStore,
+  type JournaledRecords,
+  lostReplicas,
+  moveToQuarantine,
+  quarantineNotePath,
+  type ReplicaNotes,
+  readQuarantineNotes,
+  type Writer,
+} from './log/index.js';
+
+export interface QuarantinePolicy {
+  /** Whether the node may continue without the `corrupt` replicas. If not, the storage fails with DATA_LOSS. */
+  allows(corrupt: readonly GroupId[], intact: readonly GroupId[]): boolean;
+  /** The Raft groups that every member has, if they are not among `stored`. */
+  missing(stored: readonly GroupId[]): readonly GroupId[];
+  /** Returns a positive integer that it has never returned before. */
+  newReplicaId(): number;
+  onQuarantined(group: GroupId, note: QuarantineNote): void;
+}
+
+export interface QuarantineOptions {
+  readonly policy: QuarantinePolicy | undefined;
+  readonly groupsPath: string;
+  readonly settings: Pick<GroupSettings, 'disk' | 'clock' | 'tombstones' | 'onFailure'>;
+  readonly stores: ReadonlyMap<GroupId, GroupStore>;
+  /** Replicas that are being removed, and accept no more writes. */
+  readonly going: Set<GroupId>;
+  readonly held: ReplicaNotes;
+  readonly writer: Writer;
+}
+
+/** Takes corrupt replicas out of a node's storage, at startup and while it runs. */
+export class Quarantine implements ReplicaQuarantine {
+  notes = new Map<GroupId, QuarantineNote>();
+  private readonly options: QuarantineOptions;
+  private readonly changing = new Semaphore(1);
+  private listener: Parameters<ReplicaQuarantine['listen']>[0] | undefined;
+  private readonly dismissals = new Map<GroupId, Promise<void>>();
+  private isClosed = false;
+
+  constructor(options: QuarantineOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Reads the notes and tombstones among `names`, and returns the replicas that are missing or have a corrupt
+   * tombstone. Throws DATA_LOSS if the policy does not allow quarantining them.
+   */
+  async load(names: readonly string[]): Promise<Map<GroupId, FlotillaError>> {
+    const { settings, groupsPath, held, policy } = this.options;
+    const stored = groupIdsAmong(names);
+    this.notes = await readQuarantineNotes(settings.disk, groupsPath, names);
+    const corrupt = new Map<GroupId, FlotillaError>();
+    await settings.tombstones.load(names, corrupt);
+    for (const group of [...(policy?.missing(stored) ?? []), ...lostReplicas(names)]) {
+      const lost = `${join(groupsPath, String(group))} is missing, but this node had a replica there`;
+      if (this.notes.has(group)) await held.remove(group);
+      else corrupt.set(group, new FlotillaError('DATA_LOSS', lost));
+    }
+    this.requireAllowed(corrupt, stored);
+    return corrupt;
+  }
+
+  /** Quarantines the replicas that failed verification at startup. */
+  async moveAll(corrupt: ReadonlyMap<GroupId, FlotillaError>, journaled: JournaledRecords): Promise<void> {
+    this.requireAllowed(corrupt, [...this.options.stores.keys()]);
+    for (const [group, damage] of corrupt) await this.move(group, damage, journaled.get(group) ?? []);
+  }
+
+  /** The id for a replica that is created now. Each attempt gets a new one, since an earlier one may have been used. */
+  replacementId(group: GroupId): number | undefined {
+    if (!this.notes.has(group)) return undefined;
+    return present(this.options.policy, `group ${group} is quarantined, and only a node may replace it`).newReplicaId();
+  }
+
+  listen(listener: NonNullable<Quarantine['listener']>): void {
+    this.listener = listener;
+  }
+
+  isCondemned(group: GroupId): boolean {
+    return this.options.stores.get(group)?.damage !== undefined;
+  }
+
+  contain(group: GroupId, error: unknown): boolean {
+    const { stores, going, settings } = this.options;
+    const store = stores.get(group);
+    if (this.isCondemned(group)) return true;
+    if (store === undefined || this.isClosed || !isDamage(error)) return false;
+    if (!this.allows([group], [...stores.keys()])) return false;
+    // The writer runs this step, so the journal cannot drop the replica's records before it has been moved.
+    store.condemn(error, async (journaled) => {
+      await store.close(false).catch((failure: unknown) => (isDamage(failure) ? undefined : Promise.reject(failure)));
+      await this.move(group, error, journaled);
+    });
+    this.listener?.stop(group);
+    if (!going.has(group)) this.dismissOnce(group, error).catch(settings.onFailure);
+    return true;
+  }
+
+  async release(group: GroupId): Promise<void> {
+    const { settings, groupsPath } = this.options;
+    if (this.isClosed || !this.notes.delete(group)) return;
+    await this.changing.run(async () => {
+      await settings.disk.remove(quarantineNotePath(groupsPath, group));
+      await settings.disk.syncDirectory(groupsPath);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true;
+    await Promise.allSettled(this.dismissals.values());
+    await this.changing.run(async () => undefined);
+  }
+
+  /** If a replica is condemned, waits until it is gone and then rejects with its error. */
+  async requireIntact(group: GroupId): Promise<void> {
+    const damage = this.options.stores.get(group)?.damage;
+    if (damage === undefined) return;
+    await this.dismissOnce(group, damage);
+    throw damage;
+  }
+
+  private dismissOnce(group: GroupId, damage: FlotillaError): Promise<void> {
+    const dismissal = this.dismissals.get(group) ?? this.dismiss(group, damage);
+    this.dismissals.set(group, dismissal);
+    return dismissal;
+  }
+
+  /** Removes a condemned replica from the storage, after the writes that are already queued for it. */
+  private async dismiss(group: GroupId, damage: FlotillaError): Promise<void> {
+    const { writer, going } = this.options;
+    going.add(group);
+    await writer.persist([{ group, records: [] }]).catch((error: unknown) => {
+      if (error !== damage) throw error;
+    });
+    await writer.dismiss(group);
+    going.delete(group);
+    this.dismissals.delete(group);
+    this.listener?.gone(group, damage);
+  }
+
+  private requireAllowed(corrupt: ReadonlyMap<GroupId, FlotillaError>, stored: readonly GroupId[]): void {
+    const [first] = corrupt.values();
+    if (first !== undefined && !this.allows([...corrupt.keys()], stored)) throw first;
+  }
+
+  private allows(corrupt: readonly GroupId[], stored: readonly GroupId[]): boolean {
+    const intact = stored.filter((group) => !corrupt.includes(group));
+    return this.options.policy?.allows(corrupt, intact) === true;
+  }
+
+  private move(group: GroupId, damage: FlotillaError, journaled: readonly LogRecord[]): Promise<void> {
+    const { settings, groupsPath, held, policy } = this.options;
+    return this.changing.run(async () => {
+      const replica = { group, journaled, reason: damage.message, atMs: Math.floor(settings.clock.utcMs()) };
+      const note = await moveToQuarantine(settings.disk, groupsPath, replica);
+      this.notes.set(group, note);
+      await settings.tombstones.remove(group);
+      await held.remove(group);
+      policy?.onQuarantined(group, note);
+    });
+  }
+}

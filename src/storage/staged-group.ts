@@ -1,0 +1,47 @@
+import { dirname, join } from 'node:path';
+import { FlotillaError, logIndex } from '../base/index.js';
+import type { GroupFolder, NewGroup, Storage, UnfinishedGroup } from '../raft-group/index.js';
+import { type Disk, removeDirectories } from './disk/index.js';
+import { unfinishedPathOf } from './log/index.js';
+
+export interface StagingOptions {
+  readonly disk: Disk;
+  readonly isDiskOk: () => boolean;
+  /** The replica's final directory. */
+  readonly path: string;
+  readonly open: (groupsPath: string) => Promise<Storage & GroupFolder>;
+  /** Runs `move`, and then adds the replica to the node's storage. */
+  readonly publish: (move: () => Promise<void>) => Promise<void>;
+}
+
+/** Builds a restored replica in a separate storage, so that a failed write there does not stop the node. */
+export async function stageGroup(created: NewGroup, options: StagingOptions): Promise<UnfinishedGroup> {
+  const { disk, isDiskOk, path, open, publish } = options;
+  const { group } = created;
+  const groupsPath = unfinishedPathOf(path);
+  await disk.remove(groupsPath);
+  await disk.makeDirectory(groupsPath);
+  const own = await open(groupsPath);
+  const abandon = async (): Promise<void> => {
+    await own.close();
+    await removeDirectories(disk, groupsPath);
+  };
+  await own.createGroup(created).catch((error: unknown) => abandon().then(() => Promise.reject(error)));
+  let lastIndex = logIndex(0);
+  return {
+    persist: async (write) => {
+      if (!isDiskOk()) throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
+      await own.persist([{ group, ...write }]);
+      lastIndex = write.records.at(-1)?.index ?? write.truncateAfter ?? write.snapshot?.before.index ?? lastIndex;
+    },
+    finish: () =>
+      publish(async () => {
+        own.group(group).noteCommitted(lastIndex);
+        await own.close();
+        await disk.rename(join(groupsPath, String(group)), path);
+        await disk.syncDirectory(dirname(path));
+        await disk.remove(groupsPath);
+      }),
+    abandon,
+  };
+}

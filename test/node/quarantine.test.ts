@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { groupId } from '../../src/base/index.js';
+import { FlotillaClient } from '../../src/client/index.js';
+import { createLogging, createMetrics, resolveConfig } from '../../src/node/index.js';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
+import type { LevelStorage } from '../../src/storage/index.js';
+import { SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { freePorts } from '../support/processes/free-ports.js';
+import { until } from '../support/until.js';
+
+const FAST_ELECTIONS = { 'election-timeout': '400ms', 'heartbeat-interval': '40ms' };
+
+/** Three nodes in this process. Actor 3 supports only `versions`. */
+async function startCluster(context: TestContext, versions = SPOKEN_VERSIONS) {
+  const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-quarantine-'));
+  const ports = await freePorts(3);
+  const hosts = ports.map((port) => `127.0.0.1:${port}`);
+  const nodes = new Map<number, RunningNode>();
+  const start = async (actor: number): Promise<void> => {
+    const own = { 'actor-id': String(actor), port: String(ports[actor - 1]), 'peer-addr': hosts };
+    const flags = { ...own, 'data-dir': dataDir, 'watchdog-timeout': '0', log: 'silent', ...FAST_ELECTIONS };
+    const resolved = await resolveConfig({ flags, env: {}, readFile: () => '' });
+    assert.ok('config' in resolved, JSON.stringify(resolved));
+    const { logLevels: levels, logDestination: destination } = resolved.config;
+    const logging = createLogging({ levels, destination, actor, onDrop: () => undefined });
+    nodes.set(actor, await startNode(resolved.config, logging, createMetrics(), actor === 3 ? { versions } : {}));
+  };
+  const client = new FlotillaClient({ hosts });
+  context.after(async () => {
+    await client.close();
+    await Promise.all([...nodes.values()].map((node) => node.stop('the test is over')));
+    await rm(dataDir, { recursive: true, force: true });
+  });
+  await Promise.all([1, 2, 3].map(start));
+  await client.produce({ namespace: '/n', data: 'before' });
+  return { nodes, client, start, path: (actor: number, name: string) => join(dataDir, `node-${actor}`, name) };
+}
+
+/** Closes a replica's hard state and marker, as happens after it has been idle. */
+async function closeFiles(node: RunningNode, group: number): Promise<void> {
+  const { storage }: { storage: LevelStorage } = Reflect.get(node, 'run');
+  await Reflect.get(storage.group(groupId(group)), 'files').close();
+}
+
+test('a running leader replaces a replica that it cannot write, and then its cluster metadata', async (context) => {
+  const { nodes, client, path } = await startCluster(context);
+  const leader = await until('a node leads', () =>
+    [...nodes.values()].find(({ streams }) => streams?.get(groupId(1))?.group.role === 'leader'),
+  );
+  const at = (name: string): string => path(leader.actor, name);
+  await until('version 4 is active', () => !readFileSync(at('identity')).includes('"format":1'));
+  const isReplaced = (folder: string, group: number): boolean =>
+    existsSync(at(`${folder}/${group}`)) && !existsSync(at(`groups/${group}.quarantined`));
+
+  rmSync(at('groups/1/hard-state'));
+  await closeFiles(leader, 1);
+  await client.produce({ namespace: '/n', data: 'during' });
+  await until('the stream has a new replica', () => isReplaced('damaged-1', 1));
+
+  rmSync(at('groups/0/marker'));
+  await closeFiles(leader, 0);
+  // The node drops its connections, so the outcome may be unknown.
+  await client.createStream('orders').catch(() => undefined);
+  await until('group 0 has a new replica', () => isReplaced('damaged-2', 0));
+
+  await nodes.get(1 + (leader.actor % 3))?.stop('the replacements must complete the majority');
+  await client.createStream('later');
+  await client.produce({ namespace: '/n', data: 'after' });
+  const texts: string[] = [];
+  for await (const event of client.read()) texts.push(event.text());
+  assert.deepEqual(texts, ['before', 'during', 'after']);
+});
+
+test('before cluster version 4, one corrupt replica makes the whole node resync', async (context) => {
+  const { nodes, start, path } = await startCluster(context, { lowest: 1, highest: 1 });
+  await until('node 1 is a member', () => nodes.get(1)?.streams);
+  await nodes.get(1)?.stop('its disk fails');
+  rmSync(path(1, 'groups/1/hard-state'));
+  await start(1);
+  assert.deepEqual(
+    readdirSync(path(1, 'damaged-1')).filter((name) => /^\d/.test(name)),
+    ['0', '1'],
+  );
+  await until('it votes again', () => nodes.get(1)?.streams?.get(groupId(1))?.group.members.votes);
+});
