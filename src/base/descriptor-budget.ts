@@ -9,6 +9,8 @@ export interface DescriptorBudget {
   readonly indexFiles: number;
   /** Incoming connections from peers. The same number is reserved for outgoing ones. */
   readonly peerConnections: number;
+  /** Outgoing connections of reads, producers and consumers that are forwarded to another node. */
+  readonly forwardedConnections: number;
   readonly webhookConnections: number;
   /** gRPC connections on which a client has a call in progress. */
   readonly grpcConnections: number;
@@ -56,9 +58,10 @@ export function descriptorBudget(limit: number): DescriptorBudget {
   const share = (percent: number, most: number): number => Math.min(most, Math.floor((available * percent) / 100));
   return {
     limit,
-    databases: share(30 / DESCRIPTORS_PER_DATABASE, DATABASES_MAX),
+    databases: share(26 / DESCRIPTORS_PER_DATABASE, DATABASES_MAX),
     indexFiles: share(2, LIMITS.indexOpenFiles),
     peerConnections: share(4, 4 * LIMITS.peerAddresses),
+    forwardedConnections: share(4, LIMITS.relayedCalls),
     webhookConnections: share(5, 2 * LIMITS.webhookRequests),
     grpcConnections: share(21, LIMITS.connections),
     httpRequests: share(8, LIMITS.httpCalls),

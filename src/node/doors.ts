@@ -80,6 +80,7 @@ export class Doors {
       newAllowance: (amount) => new Allowance(amount),
       tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
       relay: {
+        connections: processBudget().forwardedConnections,
         addressOf: (actor) => node.addressOf(actor),
         open: (to, call, options) => node.requireMember().links.relay(to, call, options),
       },

@@ -37,7 +37,10 @@ export class GrpcConnections {
    * Counts a call until the result is called. A client above its share gets TOO_MANY_REQUESTS. Peers and probes are
    * never refused; above their shares they only lose the protection from eviction.
    */
-  admit(connection: PortConnection, kind: CallKind, caller: Caller): () => void {
+  admit(connection: PortConnection, kind: CallKind | 'forwarded', caller: Caller): () => void {
+    // A forwarded read or producer has a separate connection, and their number depends on clients.
+    if (kind === 'forwarded')
+      return this.admit(connection, this.shares.peer.has(connection) ? 'peer' : 'client', caller);
     const share = this.shares[kind];
     if (kind !== 'client') return share.claim(connection) ?? (() => undefined);
     const release = share.claim(connection);

@@ -7,7 +7,7 @@ import {
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
 import { type Caller, CallLimit, FlotillaError, invalidArgument, LIMITS, NOBODY, present } from '../base/index.js';
-import { isCompression } from '../wire/index.js';
+import { isCompression, proto } from '../wire/index.js';
 import { CallExpiries } from './call-expiries.js';
 import { CallPace } from './call-pace.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
@@ -40,8 +40,12 @@ const STREAM_HEADER = 'flotilla-inbound-stream';
 const PING_MS = 100;
 
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
-/** Nodes ask each other for it, and operators need it most when a node is full. */
-const STATUS = '/flotilla.v1.ClusterService/GetStatus';
+/** Calls that use another share of the connections than the rest of their service. */
+const SPECIAL_SHARES: ReadonlyMap<string, 'probe' | 'forwarded'> = new Map([
+  // Nodes ask each other for it, and operators need it most when a node is full.
+  ['/flotilla.v1.ClusterService/GetStatus', 'probe'],
+  [`/${proto.PeerServiceDefinition.fullName}/Relay`, 'forwarded'],
+]);
 
 interface Connection {
   readonly socket: PortConnection;
@@ -237,7 +241,7 @@ export class Inbound {
     let caller: Caller = NOBODY;
     try {
       caller = this.callerOf(credentials, method, peer);
-      const kind = path === STATUS ? 'probe' : this.kindOf(path, session);
+      const kind = SPECIAL_SHARES.get(path) ?? this.kindOf(path, session);
       stream.once('close', this.sockets.admit(connection.socket, kind, caller));
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';

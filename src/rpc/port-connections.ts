@@ -23,6 +23,10 @@ export class ConnectionShare implements BudgetUse {
     return this.calls.size;
   }
 
+  has(connection: PortConnection): boolean {
+    return this.calls.has(connection);
+  }
+
   /** The part that one caller may hold. Callers without an account cannot be told apart. */
   limitFor(caller: Caller): number {
     if (caller === NOBODY) return Math.ceil((2 * this.limit) / 3);
@@ -88,7 +92,8 @@ export class PortConnections {
   }
 
   watch(server: Server): void {
-    server.on('connection', (socket) => this.accepted(socket));
+    // The server's own listeners look the connection up.
+    server.prependListener('connection', (socket) => this.accepted(socket));
     server.prependListener('secureConnection', (socket: Socket) => {
       this.of(socket).secure = socket;
     });

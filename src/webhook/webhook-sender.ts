@@ -8,13 +8,15 @@ import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/
 import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';
 import { redact } from './custom-headers.js';
-import { RequestSlots } from './request-slots.js';
 import { signatures } from './signature.js';
+import { WebhookConnections } from './webhook-connections.js';
 
 export interface WebhookSenderOptions {
   readonly guard: AddressGuard;
   /** Names this program to the targets. */
   readonly userAgent: string;
+  /** The limit of open sockets. */
+  readonly connections?: number;
 }
 
 interface Post {
@@ -39,19 +41,15 @@ const REDIRECTS: readonly number[] = [307, 308];
 /** Sends events over HTTP as Standard Webhooks has it, from this node. */
 export class WebhookSender implements WebhookTransport {
   private readonly options: WebhookSenderOptions;
-  private readonly underWay = new RequestSlots(LIMITS.webhookRequests);
-  /** Connections are kept for the next event: the guard has seen where they lead. */
-  private readonly agents = {
-    http: new http.Agent({ keepAlive: true, timeout: LIMITS.webhookIdleMs }),
-    https: new https.Agent({ keepAlive: true, timeout: LIMITS.webhookIdleMs }),
-  };
+  private readonly connections: WebhookConnections;
 
   constructor(options: WebhookSenderOptions) {
     this.options = options;
+    this.connections = new WebhookConnections(options.connections);
   }
 
   post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
-    return this.underWay.run(request.webhook, async () => {
+    return this.connections.run(request.webhook, async () => {
       const { timeoutMs } = request.webhook;
       const ending = new AbortController();
       const end = (): void => ending.abort(new Error('it was given up'));
@@ -134,7 +132,8 @@ export class WebhookSender implements WebhookTransport {
   }
 
   private async exchange(url: URL, post: Post, signal: AbortSignal, isNew = false): Promise<Exchange> {
-    const [{ request }, agent] = url.protocol === 'https:' ? [https, this.agents.https] : [http, this.agents.http];
+    const { agents } = this.connections;
+    const [{ request }, agent] = url.protocol === 'https:' ? [https, agents.https] : [http, agents.http];
     const { lookup } = this.options.guard;
     const { headers, text } = post;
     const sent = request(url, { method: 'POST', headers, agent: isNew ? false : agent, lookup, signal });

@@ -2,6 +2,7 @@ import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js
 import { AnswerTimeout } from '../connection/answer-timeout.js';
 import { BackOff, type ClientContext, unreachableError } from '../connection/attempts.js';
 import type { ProduceLink } from './produce-link.js';
+import { isOutOfConnections } from './refusals.js';
 
 export interface LinkKeeperOptions
   extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
@@ -304,7 +305,9 @@ export class LinkKeeper {
     // A follower that lost an answer with its leader may be the successor. A leader that refuses is handing over.
     const isTaking = error.leader !== address || error.uncertain;
     if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
-    if (error.code === 'TOO_MANY_REQUESTS') return;
+    // Another node may have a connection to spare, and forwards over its link to the leader.
+    if (isOutOfConnections(error)) this.avoid(address);
+    else if (error.code === 'TOO_MANY_REQUESTS') return;
     if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);
   }

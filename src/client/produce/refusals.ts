@@ -27,5 +27,9 @@ export function isOfAnotherIncarnation({ code, message }: FlotillaError): boolea
   return code === 'POSITION_MISMATCH' && message.includes('producer.incarnation');
 }
 
+export function isOutOfConnections({ code, message }: FlotillaError): boolean {
+  return code === 'TOO_MANY_REQUESTS' && message.includes('grpc_connections');
+}
+
 /** What a leader says of its open batches when it has lost its place. */
 export const LEADS_NO_MORE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'OUTCOME_UNKNOWN']);

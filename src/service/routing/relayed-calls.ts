@@ -4,6 +4,8 @@ import { permissionToProto } from '../../wire/index.js';
 
 /** The way to other nodes. */
 export interface Relay {
+  /** The limit of streaming calls, each of which has a connection. Default: `LIMITS.relayedCalls`. */
+  readonly connections?: number;
   /** HOST:PORT of a member. */
   addressOf(actor: ActorId): string | undefined;
   /** Throws NO_LEADER where there is no way to that node. */
@@ -82,10 +84,11 @@ export class RelayedCalls {
   open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): PassedOn {
     const { isLasting } = options;
     const kind = isLasting ? 'lasting' : 'calls';
-    if (this.passedOn[kind] >= LIMITS.relayedCalls)
-      throw new FlotillaError('TOO_MANY_REQUESTS', 'this node is forwarding too many calls; use the leader', {
-        leader: this.relay.addressOf(to),
-      });
+    const limit = (isLasting ? this.relay.connections : undefined) ?? LIMITS.relayedCalls;
+    if (this.passedOn[kind] >= limit) {
+      const message = `this node is forwarding too many calls (its limit is ${limit}); use the leader`;
+      throw new FlotillaError('TOO_MANY_REQUESTS', message, { leader: this.relay.addressOf(to) });
+    }
     const { principal, permissions } = caller;
     const relay = this.relay.open(to, { ...call, principal, permissions: permissions.map(permissionToProto) }, options);
     this.passedOn[kind]++;

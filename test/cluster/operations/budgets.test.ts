@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { descriptorBudget } from '../../../src/base/index.js';
@@ -47,6 +47,14 @@ function appendToAll(cluster: Cluster, expected: readonly string[]): Promise<voi
   });
 }
 
+/** Opening a thousand streams can take minutes on a busy machine. */
+async function untilReady(cluster: Cluster): Promise<void> {
+  for (const node of cluster.running) {
+    const isReady = async (): Promise<boolean> => (await node.readiness())?.status === 200;
+    await until(`node ${node.actor} is ready`, isReady, { timeoutMs: scaled(60_000, 300_000) });
+  }
+}
+
 async function checkFirstReadiness(cluster: Cluster): Promise<void> {
   const check = async (node: ClusterNode): Promise<void> => {
     node.openFiles = OPEN_FILES;
@@ -63,7 +71,10 @@ async function checkConnections(cluster: Cluster, held: HeldConnections): Promis
   const node = cluster.node(1);
   const budget = descriptorBudget(OPEN_FILES);
   const client = cluster.client({ hosts: [node.address], followLeader: false });
+  if ((await cluster.leader()) !== node) await client.transferLeadership(node.actor);
   await client.produce({ namespace: '/before', data: 'x' });
+  const lostLinks = (): number => readFileSync(cluster.node(2).logPath, 'utf8').split('peer is closed').length;
+  const lostBefore = lostLinks();
   for (const kind of ['websocket', 'sse', 'grpc', 'silent'] as const) await held.hold(kind, OPEN_FILES);
   await call(node, '/default/events', { namespace: '/rest' });
   assert.match(await call(node, '/default/events'), /\/rest/);
@@ -74,13 +85,15 @@ async function checkConnections(cluster: Cluster, held: HeldConnections): Promis
   for (const name of ['websockets', 'sse_connections', 'http_requests']) assert.ok(refusals.includes(`${name} limit`));
   assert.equal(await metric(node, 'flotilla_budget_used{budget="websockets"}'), budget.webSockets);
   assert.notEqual(await node.status(), undefined);
+  assert.equal(await metric(node, 'flotilla_budget_used{budget="grpc_connections"}'), budget.grpcConnections);
+  assert.equal(lostLinks(), lostBefore);
+  await cluster.client().produce({ namespace: '/through-another-node', data: 'x' });
   // The restarted peer has no majority unless it can connect to the full node.
   await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
   cluster.node(2).start();
-  await cluster.ready();
+  await untilReady(cluster);
   await client.produce({ namespace: '/after', data: 'x' });
   held.close();
-  await cluster.start();
 }
 
 function bytesIn(path: string): number {
@@ -131,7 +144,8 @@ test(
     await t.test('keep all streams across a restart', async () => {
       await Promise.all(cluster.nodes.map((node) => node.kill(node.actor === 1 ? 'SIGTERM' : 'SIGKILL')));
       assert.equal(cluster.node(1).exit?.code, 0);
-      await cluster.start();
+      for (const node of cluster.nodes) node.start();
+      await untilReady(cluster);
       await appendToAll(cluster, ['one', 'two']);
     });
     await t.test('close idle streams and free the space of a small one', () => checkRetention(cluster));
