@@ -111,14 +111,15 @@ describe('webhook: requests', () => {
     const held: (() => void)[] = [];
     const receiver = await receiverOf(() => new Promise<number>((resolve) => held.push(() => resolve(204))));
     const guard = guardOf('127.0.0.1');
-    const sender = new WebhookSender({ guard, userAgent: 'flotilla/test' });
-    const sendings = Array.from({ length: LIMITS.webhookRequests + 1 }, () => send(receiver.url, {}, guard, sender));
-    await until('all that may go have come', () => held.length === LIMITS.webhookRequests);
+    const sender = new WebhookSender({ guard, userAgent: 'flotilla/test', connections: 8 });
+    const atOnce = 6;
+    const sendings = Array.from({ length: atOnce + 1 }, () => send(receiver.url, {}, guard, sender));
+    await until('all that may go have come', () => held.length === atOnce);
     for (const answer of held) answer();
     await until('the last one has come', () => held.length === sendings.length);
     held.at(-1)?.();
     assert.ok((await Promise.all(sendings)).every(({ status }) => status === 204));
-    assert.equal(receiver.mostAtOnce, LIMITS.webhookRequests);
+    assert.equal(receiver.mostAtOnce, atOnce);
   });
 });
 
