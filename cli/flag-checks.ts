@@ -1,6 +1,7 @@
 import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
 import { similarName } from './command-word.js';
+import { FILTER_OPTIONS } from './io/filter-options.js';
 import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
 import { isAlias } from './vocabulary.js';
@@ -28,6 +29,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   command.hook('preAction', async () => {
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
     for (const option of SHARED_WITH_CONSUME[name] ?? []) warnIfInherited(command, option, name);
+    if (name === 'group set' || name === 'webhook set') checkNewFilter(new Settings(command));
     await checkVariables(command, allCommands);
   });
   command.hook('postAction', () => {
@@ -67,6 +69,11 @@ function checkStream(command: Command, name: string): void {
   const why = `does not apply to "flotilla ${name}"${advice}`;
   if (FAR_REACHING.test(name) && !isDefault) settings.refuse('stream', why);
   warn(`--stream ${why}`);
+}
+
+function checkNewFilter(settings: Settings): void {
+  if (FILTER_OPTIONS.filter((name) => settings.isGiven(name)).join() === 'ignore-case')
+    settings.refuse('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type and --where');
 }
 
 function warnIfInherited(command: Command, option: string, name: string): void {

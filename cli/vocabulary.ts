@@ -51,6 +51,7 @@ export function withVocabulary(command: Command): Command {
       if (alias !== undefined)
         command.on(`option:${alias.name()}`, (value?: string) => emit(command, option, fixed ?? value));
     }
+  if (command.options.some(({ long }) => long === '--yes-lose-events')) addDryRun(command);
   for (const child of command.commands) {
     for (const verb of VERBS[child.name()] ?? []) if (findSubcommand(command, verb) === undefined) child.alias(verb);
     if (child === findSubcommand(command, 'delete') || child.name() === 'reset')
@@ -58,6 +59,14 @@ export function withVocabulary(command: Command): Command {
     withVocabulary(child);
   }
   return command;
+}
+
+/** These commands only preview by default. An explicit --dry-run also overrides a confirmation. */
+function addDryRun(command: Command): void {
+  addAlias(command, '--dry-run', 'only preview, even with --yes-lose-events');
+  command.hook('preAction', () => {
+    if (command.getOptionValue('dryRun') === true) command.setOptionValue('yesLoseEvents', false);
+  });
 }
 
 export function findSubcommand(command: Command, word: string): Command | undefined {

@@ -107,7 +107,7 @@ const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, OF_INFO);
 
 const checkNewWebhook = optionsCheck<WebhookOptions>({ ...SETTINGS, start: 'any', secret: 'any' }, OF_INFO);
 
-const checkSecretOptions = optionsCheck<SecretOptions>({ secret: 'string', overlapMs: 'number' });
+const checkSecretOptions = optionsCheck<SecretOptions>({ secret: 'string', overlapMs: 'any' });
 
 const checkAttemptsOptions = optionsCheck<CallOptions & { limit: number }>({ limit: 'any', signal: 'signal' });
 
@@ -189,7 +189,7 @@ export class Webhook {
   /** Lists the last `limit` attempts (up to 1,000), newest first. */
   async attempts(options: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
     const asking = { isRead: true, signal: signalOf(options, checkAttemptsOptions) };
-    const request = { ...this.named(), limit: countOf(options.limit, 'limit') };
+    const request = { ...this.named(), limit: countOf(Number(options.limit ?? 0), 'limit') };
     const { attempts } = await askInTurn(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
     return attempts.map(attemptFrom);
   }

@@ -81,6 +81,7 @@ const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<R
   ['produce -n /a --file x -d y', /^error: option '-f, --file <file>': cannot be combined/],
   ['stream set --max-bytes 10G', /the unit is ambiguous/],
   ['stream set --max-age 1M', /months and years vary/],
+  ['group set g --ignore-case', /replaces the whole filter/],
   ['get', /^error: missing required argument 'id'/],
   ['get 1.1 7654', /^error: argument <id>: .*"7654"/],
   ['trace', /^error: missing required argument 'id'/],

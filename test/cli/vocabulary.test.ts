@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { Command } from 'commander';
 import { COMMANDS } from '../../cli/command-line.js';
 import { candidatesFor } from '../../cli/completion.js';
+import { Settings } from '../../cli/io/options.js';
 import { findSubcommand } from '../../cli/vocabulary.js';
 import { runCli } from '../support/processes/cli.js';
 
@@ -49,4 +53,25 @@ test('completion offers commands, aliases, flags, fixed words and files', async 
     );
   assert.match((await runCli(['completion', 'bash'])).stdout, /flotilla complete --/);
   assert.equal((await runCli(['complete', '--', 'pro'])).stdout, 'produce\tappend events\n:4\n');
+});
+
+test('--dry-run overrides a confirmation', async () => {
+  const repair = findSubcommand(await program(), 'repair');
+  assert.ok(repair);
+  await repair.action(() => undefined).parseAsync(['--dry-run', '--yes-lose-events'], { from: 'user' });
+  assert.equal(new Settings(repair).flag('yes-lose-events'), false);
+});
+
+test('contexts can be shown and deleted, and their names stay text', async (context) => {
+  const home = mkdtempSync(join(tmpdir(), 'flotilla-contexts-'));
+  context.after(() => rmSync(home, { recursive: true }));
+  mkdirSync(join(home, 'flotilla'));
+  const text = '\ufeffcurrent-context: a\r\ncontexts:\r\n  a: {port: 1}\r\n  b: {stream: 007}\r\n';
+  writeFileSync(join(home, 'flotilla/config.yaml'), text, 'utf16le');
+  const run = async (...args: string[]): Promise<unknown> =>
+    JSON.parse((await runCli(['context', ...args, '--json'], { env: { XDG_CONFIG_HOME: home } })).stdout);
+  const b = { name: 'b', current: false, host: 'localhost', stream: '007' };
+  assert.deepEqual(await run('show', 'b'), b);
+  await run('delete', 'a');
+  assert.deepEqual(await run('list'), [b]);
 });

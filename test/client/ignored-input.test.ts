@@ -56,8 +56,14 @@ test('a harmless key causes one warning, and the keys of a read event none', (co
 });
 
 test('a value that its encoding would lose is refused with its path', () => {
+  class Money {
+    readonly #cents = 1;
+    get cents(): number {
+      return this.#cents;
+    }
+  }
   const values = [new Set([1]), new Map(), Number.NaN, 1n, undefined, new Date(''), new Error('a'), /a/, () => 1];
-  for (const value of [...values, new Uint8Array(1), { toJSON: () => new Set() }])
+  for (const value of [...values, new Money(), new Uint8Array(1), { toJSON: () => new Set() }])
     assert.throws(() => toNewEvent({ ...EVENT, data: { tags: [0, value] } }, 'event'), /event\.data\.tags\[1\]: /);
   const packed = { ...EVENT, contentType: 'application/msgpack', data: { a: new Float32Array(1) } };
   assert.throws(() => toNewEvent(packed, 'event'), /event\.data\.a: /);

@@ -5,6 +5,7 @@ import { wordOf } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { timeOf } from '../read/bounds.js';
 import { FILTER_KINDS, type FilterOptions, filterOf } from '../read/filter-options.js';
+import { warnOnce } from '../warnings.js';
 import { durationOf, wholeNumberOf } from './numbers.js';
 
 /**
@@ -69,6 +70,9 @@ const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satis
 export function settingsOf(options: GroupOptions): proto.GroupSettings {
   const { ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
   const { maxInFlight = 0, maxInFlightPerMember = 0 } = options;
+  // The protocol reads 0 as an absent setting.
+  for (const [name, value] of Object.entries(options))
+    if (value === 0 && name in SETTINGS) warnOnce(`${name}: 0 is ignored; the smallest value is 1`);
   const order = wordOf(options.order, ORDERS, 'order');
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? filterOf(options) : undefined,

@@ -59,7 +59,15 @@ function inObject(value: object, encoding: Encoding, ancestors: object[]): Unrep
   // Built-in objects keep their contents in internal slots, which the encoders do not see.
   if (kind !== 'Object' && (kind === 'Error' || Symbol.iterator in value || Object.keys(value).length === 0))
     return found(`${/^[AEIO]/.test(kind) ? 'an' : 'a'} ${kind}`);
-  return inProperties(value, encoding, ancestors);
+  return hasOnlyGetters(value)
+    ? found('an object without public fields or toJSON')
+    : inProperties(value, encoding, ancestors);
+}
+
+function hasOnlyGetters(value: object): boolean {
+  if (Object.keys(value).length > 0) return false;
+  const inherited = Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {}));
+  return inherited.some(([key, { get }]) => get !== undefined && key !== '__proto__');
 }
 
 function inElements(list: unknown[], encoding: Encoding, ancestors: object[]): UnrepresentableValue | undefined {
