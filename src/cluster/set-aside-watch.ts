@@ -4,7 +4,7 @@ import { Semaphore } from '../raft-group/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
-/** The groups that a node had when it began anew. */
+/** A directory of quarantined replicas. */
 interface Folder {
   readonly path: string;
   /** Undefined where the folder can't be read. */
@@ -36,6 +36,12 @@ export class SetAsideWatch extends ReconcilingLoop {
   constructor(options: SetAsideWatchOptions) {
     super(options);
     this.options = options;
+  }
+
+  /** A replica was just quarantined, so its stream may have lost the majority that it had. */
+  recheck(group: GroupId): void {
+    this.confirmed.delete(group);
+    this.check();
   }
 
   protected override get retryMs(): number {

@@ -293,6 +293,7 @@ export class ClusterMember {
       logger: logging.logger('storage'),
     });
     this.setAside.start();
+    storage.quarantine.listen({ gone: (group) => this.setAside?.recheck(group) });
   }
 
   stop(): void {

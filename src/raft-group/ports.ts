@@ -153,6 +153,13 @@ export interface QuarantineNote {
   readonly atMs: number;
 }
 
+export interface QuarantineListener {
+  /** Called before a replica's files are closed. */
+  stop?(group: GroupId): void;
+  /** Called once the replica can be replaced. */
+  gone(group: GroupId, damage: FlotillaError): void;
+}
+
 /** Storage that takes a corrupt replica out of service. `GroupFolder.createGroup` then creates its replacement. */
 export interface ReplicaQuarantine {
   readonly notes: ReadonlyMap<GroupId, QuarantineNote>;
@@ -160,8 +167,7 @@ export interface ReplicaQuarantine {
   contain(group: GroupId, error: unknown): boolean;
   /** Whether a replica is being quarantined, and may not have a note yet. */
   isCondemned(group: GroupId): boolean;
-  /** `stop` is called before a replica's files are closed, and `gone` once it can be replaced. */
-  listen(listener: { stop(group: GroupId): void; gone(group: GroupId, damage: FlotillaError): void }): void;
+  listen(listener: QuarantineListener): void;
   /** Deletes the note of a replica whose replacement votes. The quarantined files stay. */
   release(group: GroupId): Promise<void>;
 }

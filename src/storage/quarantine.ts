@@ -1,6 +1,11 @@
 import { join } from 'node:path';
 import { FlotillaError, type GroupId, present } from '../base/index.js';
-import { type QuarantineNote, type ReplicaQuarantine, Semaphore } from '../raft-group/index.js';
+import {
+  type QuarantineListener,
+  type QuarantineNote,
+  type ReplicaQuarantine,
+  Semaphore,
+} from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { groupIdsAmong } from './directory/index.js';
 import { isDamage } from './disk/index.js';
@@ -10,6 +15,7 @@ import {
   type JournaledRecords,
   lostReplicas,
   moveToQuarantine,
+  OutdatedReplica,
   quarantineNotePath,
   type ReplicaNotes,
   readQuarantineNotes,
@@ -42,7 +48,7 @@ export class Quarantine implements ReplicaQuarantine {
   notes = new Map<GroupId, QuarantineNote>();
   private readonly options: QuarantineOptions;
   private readonly changing = new Semaphore(1);
-  private listener: Parameters<ReplicaQuarantine['listen']>[0] | undefined;
+  private readonly listeners: QuarantineListener[] = [];
   private readonly dismissals = new Map<GroupId, Promise<void>>();
   private isClosed = false;
 
@@ -81,8 +87,8 @@ export class Quarantine implements ReplicaQuarantine {
     return present(this.options.policy, `group ${group} is quarantined, and only a node may replace it`).newReplicaId();
   }
 
-  listen(listener: NonNullable<Quarantine['listener']>): void {
-    this.listener = listener;
+  listen(listener: QuarantineListener): void {
+    this.listeners.push(listener);
   }
 
   isCondemned(group: GroupId): boolean {
@@ -100,7 +106,7 @@ export class Quarantine implements ReplicaQuarantine {
       await store.close(false).catch((failure: unknown) => (isDamage(failure) ? undefined : Promise.reject(failure)));
       await this.move(group, error, journaled);
     });
-    this.listener?.stop(group);
+    for (const listener of this.listeners) listener.stop?.(group);
     if (!going.has(group)) this.dismissOnce(group, error).catch(settings.onFailure);
     return true;
   }
@@ -144,10 +150,11 @@ export class Quarantine implements ReplicaQuarantine {
     await writer.dismiss(group);
     going.delete(group);
     this.dismissals.delete(group);
-    this.listener?.gone(group, damage);
+    for (const listener of this.listeners) listener.gone(group, damage);
   }
 
   private requireAllowed(corrupt: ReadonlyMap<GroupId, FlotillaError>, stored: readonly GroupId[]): void {
+    for (const damage of corrupt.values()) if (damage instanceof OutdatedReplica) throw damage;
     const [first] = corrupt.values();
     if (first !== undefined && !this.allows([...corrupt.keys()], stored)) throw first;
   }

@@ -35,7 +35,7 @@ function watching(groups: readonly GroupId[] | undefined) {
     await watch.idle();
     return watch.warnings.join('\n');
   };
-  return { world, nextWarning };
+  return { world, watch, nextWarning };
 }
 
 test('a stream is not taken for deleted while the catalogue may lag behind', async () => {
@@ -58,4 +58,13 @@ test('a stream that has shown its majority is not woken again, and the log says 
   const before = { ...world };
   await nextWarning();
   assert.deepEqual(world, before);
+});
+
+test('a stream must show its majority again after another quarantine', async () => {
+  const { world, watch, nextWarning } = watching([LOGS.group]);
+  world.hasMajority = true;
+  assert.match(await nextWarning(), /^damaged-1 uses disk space/);
+  world.hasMajority = false;
+  watch.recheck(LOGS.group);
+  assert.match(await nextWarning(), /^keep damaged-1/);
 });

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { cp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { FlotillaError, groupId, seededRandom } from '../../src/base/index.js';
 import { readJournal } from '../../src/storage/log/index.js';
-import { checksums, RecordChain } from './fixture.js';
+import { checksums, groupPath, newNode, openNode, RecordChain, scratchDirectory } from './fixture.js';
 import { SimulatedNode } from './log/simulated-node.js';
 
 const GROUPS = [2, 3, 4, 5].map(groupId);
@@ -114,4 +116,21 @@ test('nothing is moved if the policy forbids it', async () => {
   corrupt(node, '/groups/5/hard-state');
   await assert.rejects(restart(node), { code: 'DATA_LOSS' });
   assert.deepEqual([...node.disk.root.entries.keys()], ['groups']);
+});
+
+test('a replica from an older copy fails the whole storage, even if it is also corrupt', async (context) => {
+  const dataDir = await scratchDirectory(context);
+  const [replica, copy] = [groupPath(dataDir), join(dataDir, 'copy')];
+  await (await newNode(context, dataDir)).close();
+  await cp(replica, copy, { recursive: true });
+  const later = await openNode(context, dataDir);
+  await later.directory.noteStamped();
+  await later.close();
+  await rm(replica, { recursive: true });
+  await cp(copy, replica, { recursive: true });
+  const quarantine = { allows: () => true, missing: () => [], newReplicaId: () => 1, onQuarantined: () => 0 };
+  const open = () => openNode(context, dataDir, undefined, undefined, { quarantine });
+  await assert.rejects(open(), { code: 'DATA_LOSS', message: /outdated copy/ });
+  await rm(join(replica, 'marker'));
+  await assert.rejects(open(), { code: 'DATA_LOSS', message: /marker is missing/ });
 });

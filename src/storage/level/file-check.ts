@@ -1,7 +1,9 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf } from '../../base/index.js';
+import { setImmediate } from 'node:timers/promises';
+import { LIMITS, messageOf } from '../../base/index.js';
 import { type DatabaseFault, type IndexRange, isDamage, systemCodeOf } from '../disk/index.js';
+import { type LogFault, verifiedRecords } from './log-format.js';
 import { liveTables } from './manifest.js';
 import { indexesPutBy, readLog } from './recovery-check.js';
 import { holesIn } from './table-check.js';
@@ -27,8 +29,7 @@ async function firstFault(directory: string, { first, last }: IndexRange): Promi
   const logged = new Set<number>();
   let problem: string | undefined;
   for (const path of paths.filter((each) => each.endsWith('.log'))) {
-    const { records, fault } = await readLog(path);
-    for (const record of records) for (const index of indexesPutBy(record)) logged.add(index);
+    const fault = await scanLog(path, logged);
     // A fault at the end may be a write in progress, so it counts only if a required record is missing.
     if (fault !== undefined) problem = `${path} is corrupt at byte ${fault.offset}`;
     if (problem !== undefined && fault?.isFollowed === true) return { problem, isInTable: false };
@@ -38,4 +39,18 @@ async function firstFault(directory: string, { first, last }: IndexRange): Promi
     return { problem: problem ?? `record ${index} is missing from ${directory}`, isInTable: false };
   }
   return undefined;
+}
+
+/** Adds the indexes in a write-ahead log to `logged`. It yields to the event loop, because the log can be large. */
+async function scanLog(path: string, logged: Set<number>): Promise<LogFault | undefined> {
+  const steps = verifiedRecords(await readLog(path));
+  for (let bytes = 0; ; ) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    for (const index of indexesPutBy(step.value)) logged.add(index);
+    bytes += step.value.byteLength;
+    if (bytes < LIMITS.scrubReadBytes) continue;
+    bytes = 0;
+    await setImmediate();
+  }
 }

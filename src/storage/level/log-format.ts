@@ -27,22 +27,30 @@ const LAST = 4;
 
 /** Splits a log file into its records and verifies their checksums. */
 export function parseLogFile(file: Uint8Array): LogFile {
-  const view = viewOf(file);
   const records: Uint8Array[] = [];
+  for (const steps = verifiedRecords(file); ; ) {
+    const step = steps.next();
+    if (step.done) return { records, fault: step.value };
+    records.push(step.value);
+  }
+}
+
+/** As {@link parseLogFile}, one record at a time. Returns the fault, if any. */
+export function* verifiedRecords(file: Uint8Array): Generator<Uint8Array, LogFault | undefined> {
+  const view = viewOf(file);
   let parts: Uint8Array[] = [];
   for (let offset = 0; offset < file.byteLength; offset = nextHeader(endOf(view, offset))) {
     const type = verifiedType(file, view, offset);
-    if (type === undefined || startsRecord(type) !== (parts.length === 0))
-      return { records, fault: faultAt(file, view, offset) };
+    if (type === undefined || startsRecord(type) !== (parts.length === 0)) return faultAt(file, view, offset);
     const part = file.subarray(offset + HEADER_BYTES, endOf(view, offset));
-    if (type === FULL) records.push(part);
+    if (type === FULL) yield part;
     else parts.push(part);
     if (type === LAST) {
-      records.push(Buffer.concat(parts));
+      yield Buffer.concat(parts);
       parts = [];
     }
   }
-  return { records, fault: parts.length === 0 ? undefined : faultAt(file, view, file.byteLength) };
+  return parts.length === 0 ? undefined : faultAt(file, view, file.byteLength);
 }
 
 function faultAt(file: Uint8Array, view: DataView, offset: number): LogFault {

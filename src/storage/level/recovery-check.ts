@@ -23,7 +23,7 @@ export async function requireLosslessRecovery(
   const discarded = unlisted.map((path) => `the manifest does not list ${path}`);
   const logs: LogFile[] = [];
   for (const path of paths.filter((each) => each.endsWith('.log'))) {
-    const log = await readLog(path);
+    const log = parseLogFile(await readLog(path));
     logs.push(log);
     if (log.fault === undefined) continue;
     const problem = `${path} is corrupt at byte ${log.fault.offset}`;
@@ -38,9 +38,9 @@ export async function requireLosslessRecovery(
   }
 }
 
-export async function readLog(path: string): Promise<LogFile> {
+export async function readLog(path: string): Promise<Uint8Array> {
   try {
-    return parseLogFile(await readFile(path));
+    return await readFile(path);
   } catch (cause) {
     if (systemCodeOf(cause) !== 'EIO' && systemCodeOf(cause) !== 'EISDIR') throw cause;
     throw new FlotillaError('DATA_LOSS', `cannot read ${path}: ${messageOf(cause)}`, { cause });

@@ -3,7 +3,7 @@ import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js
 import type { NewGroup } from '../../raft-group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
 import type { NodeIdentity } from '../directory/index.js';
-import { isRemoved, TwoSlotFile } from '../disk/index.js';
+import { isDamage, isRemoved, TwoSlotFile } from '../disk/index.js';
 import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
@@ -29,6 +29,16 @@ const UNFINISHED_SUFFIX = '.new';
 export interface GroupSettings extends DatabaseSettings {
   readonly indexFiles: IndexFileSettings;
   readonly tombstones: Tombstones;
+}
+
+/**
+ * A replica comes from an older copy. The same copy may lack newer replicas and tombstones without a trace, so
+ * quarantining this replica would not be enough.
+ */
+export class OutdatedReplica extends FlotillaError {
+  constructor(damage: FlotillaError) {
+    super('DATA_LOSS', damage.message, { cause: damage });
+  }
 }
 
 /** Where a group is made. */
@@ -102,9 +112,11 @@ export async function openGroup(
   const { disk } = settings;
   const segments = segmentsPath(directory);
   const opened: { close(): Promise<void> }[] = [];
+  let older: string | undefined;
   try {
     const hardState = await HardStateFile.open(disk, hardStatePath(directory));
     opened.push(hardState);
+    older = olderCopyOf(hardState.lastBoot, stampedBoot);
     const marker = await TwoSlotFile.open<Marker>(disk, markerPath(directory));
     opened.push(marker);
     await recoverRebuild(segments, disk);
@@ -121,7 +133,6 @@ export async function openGroup(
           `${hardState.current.term}: it was rolled back, and this node may have voted since`,
       );
     // Another vote than the one that it knows of may have left.
-    const older = olderCopyOf(hardState.lastBoot, stampedBoot);
     if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${hardStatePath(directory)} is ${older}`);
     await hardState.stamp(bootCounter);
     const commitIndex = logIndex(Math.max(begin.index, Math.min(marker.current.commitIndex, tail.index)));
@@ -139,6 +150,6 @@ export async function openGroup(
     return store;
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));
-    throw error;
+    throw older !== undefined && isDamage(error) ? new OutdatedReplica(error) : error;
   }
 }

@@ -4,6 +4,7 @@ export {
   hardStatePath,
   isUnfinished,
   markerPath,
+  OutdatedReplica,
   openGroup,
   segmentsPath,
   tidyGroupsFolder,
