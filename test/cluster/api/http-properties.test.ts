@@ -193,6 +193,7 @@ test(
     const left = new Set(routes);
     const call = async (route: (typeof routes)[number], sent?: object): Promise<string> => {
       const path = route.path
+        .replace('scheduled/{id}', 'scheduled/4.1')
         .replace('{id}', '1.1')
         .replace(/webhooks\/\{name\}/, 'webhooks/hook')
         .replace(/\{\w+\}/g, 'one');
@@ -209,6 +210,7 @@ test(
     await call(named('CreateStream'), { name: 'one', deadLetters: true });
     assert.match(await call(named('Append'), [{ namespace: '/a' }, { data: 'no namespace' }]), /"deadLetters":\[1\]/);
     await call(named('Append'), { namespace: '/a', parentId: '1.1', type: 'caused' });
+    await call(named('Append'), { namespace: '/a', delayMs: 3_600_000 });
     for (const name of ['CreateChannel', 'CreateGroup']) await call(named(name), { name: 'one' });
     await call(named('CreateWebhook'), { name: 'hook', settings: { url: 'http://127.0.0.1:1/' } });
     await call(named('CreateApiKey'), account);

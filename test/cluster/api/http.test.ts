@@ -26,6 +26,7 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
   [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\],"inc/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
+  [/"namespace":"\/reminders\/7".*"deliverAt":.*"total":1/],
   [
     /"secret":"whsec_/,
     /"timeoutMs":3000/,

@@ -108,6 +108,17 @@ test(
     for await (const { content } of backups.serverStream('readLog', message(proto.ReadLogRequest, { stream: STREAM })))
       if (content?.$case === 'records') records += content.value.records.length;
     assert.ok(records > 0);
+
+    const packed = packBody([{ namespace: '/later', data: new Uint8Array(), delayMs: 3_600_000 }]);
+    const later = (await events.unary('append', message(proto.AppendRequest, { stream: STREAM, packed }))).receipt;
+    const schedule = proto.ScheduleServiceDefinition;
+    const pending = () => events.unaryOf(schedule, 'listScheduled', { stream: STREAM, globs: [], limit: 0, after: '' });
+    assert.deepEqual(
+      (await pending()).events.map((event) => event.deliverAtMs - event.timestampMs),
+      [3_600_000],
+    );
+    await events.unaryOf(schedule, 'cancelScheduled', { stream: STREAM, id: later?.firstId ?? '', incarnation: '' });
+    assert.deepEqual((await pending()).events, []);
   }),
 );
 
