@@ -8,7 +8,7 @@ export function allowSilence(session: Http2Session, ms: number): void {
   ALLOWED_SILENCE_MS.set(session, Math.max(ms, ALLOWED_SILENCE_MS.get(session) ?? 0));
 }
 
-/** Pings a connection and closes it if it does not answer. The pings of grpc-js have one timeout for all connections. */
+/** Pings a connection and closes it if it does not answer. In grpc-js, all connections share one timeout. */
 export function keepAlive(session: Http2Session): void {
   let timer: NodeJS.Timeout | undefined;
   const after = (ms: number, action: () => void): void => {

@@ -61,6 +61,7 @@ export class MemberSession {
   private readonly options: MemberSessionOptions;
   private joined: Joined | undefined;
   private isOver = false;
+  private isDismissed = false;
   /** Settlements that the member has no answer to yet. */
   private openSettlements = 0;
   private onAnswered: () => void = () => undefined;
@@ -107,6 +108,7 @@ export class MemberSession {
 
   /** The node stops. */
   stop(error: FlotillaError): void {
+    this.isDismissed = true;
     this.endWith(error);
   }
 
@@ -183,7 +185,7 @@ export class MemberSession {
         if (credit > 0) seat.grant(credit);
         return undefined;
       },
-      leave: () => seat.leave(),
+      leave: () => seat.leave(this.isDismissed),
     };
     await this.send({
       kind: 'joined',

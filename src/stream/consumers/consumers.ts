@@ -36,7 +36,7 @@ interface Counts {
   readonly generation: number;
   readonly term: Term;
   backlog?: Backlog;
-  skips: SkipCount;
+  readonly skips: SkipCount;
 }
 
 export type GroupFigures = RunnerFigures & CountedFigures;
@@ -244,7 +244,7 @@ export class Consumers {
         'NOT_READY',
         `consumer group "${name}" is still writing earlier acknowledgements; join it again`,
       );
-    const counts = this.countsOf(state);
+    const { skips } = this.countsOf(state);
     const runner: Runner = new Runner({
       group: state,
       term: group.term,
@@ -253,13 +253,12 @@ export class Consumers {
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (++this.runs % 2 ** 8) * 2 ** 32,
       log: this.log,
       activeVersion,
-      skips: counts.skips,
+      skips,
       append: (...entry) => this.appendFor(runner, ...entry),
       memory: new GroupShare(webhook === undefined ? budget.groupMemory : budget.webhookMemory),
       onStopped: () => {
         this.running.delete(name);
-        // Skips that the runner has not committed must be counted again.
-        counts.skips = new SkipCount(this.log, name);
+        skips.restart();
       },
     });
     const running = { group: state, term: group.term, runner, settings };

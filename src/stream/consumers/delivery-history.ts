@@ -28,7 +28,7 @@ export class DeliveryHistory {
     return this.batchLimit !== undefined && this.batchLimit < LIMITS.groupMemberEvents;
   }
 
-  /** The event was one of `suspects` that were lost together. The first loss is usually a restart, and costs nothing. */
+  /** The event was one of `suspects` that were lost together. A first loss is usually just a restart. */
   suspect(suspects: number): void {
     this.batchLimit = this.batchLimit === undefined ? LIMITS.groupMemberEvents : Math.ceil(suspects / NARROWING);
   }

@@ -84,8 +84,8 @@ export interface Seat {
    * {@link ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
-  /** Its events are redelivered at once. */
-  leave(): void;
+  /** Its events are redelivered at once. If the node has dismissed the consumer, they are not suspected of a crash. */
+  leave(isDismissed?: boolean): void;
 }
 
 /** The leader's record of a consumer. */

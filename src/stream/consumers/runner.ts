@@ -93,7 +93,7 @@ export class Runner {
         this.plan();
       },
       settle: (settlement) => this.settle(member, settlement),
-      leave: () => this.leave(member),
+      leave: (isDismissed = false) => this.leave(member, isDismissed),
     };
   }
 
@@ -322,10 +322,12 @@ export class Runner {
       this.progress.flush().catch(() => undefined);
   }
 
-  private leave(member: Member): void {
+  private leave(member: Member, isDismissed: boolean): void {
     if (!this.dispatcher.members.delete(member)) return;
     const held = this.leases.all().filter((open) => open.lease?.member === member && !open.isSettling);
-    this.lose(held, 'disconnect');
+    member.credit = 0;
+    if (isDismissed) for (const open of held) void this.refuse(open, { id: this.leases.idOf(open), isReleased: true });
+    else this.lose(held, 'disconnect');
     this.plan();
     this.endWithoutMembers();
   }

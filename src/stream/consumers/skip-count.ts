@@ -1,5 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import { DEFAULT_GLOB } from '../../event/index.js';
+import type { ConsumerGroup, StoredFilter } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
 import { groupFilter } from './selected.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
@@ -11,6 +12,9 @@ interface Preview {
   readonly first: number;
   through: number;
 }
+
+/** Without a filter, a preview only excludes system events, which is not worth rereading a busy stream for. */
+const UNFILTERED_PREVIEW_EVENTS = 10_000;
 
 /**
  * Counts the events that retention removes before a consumer group has read them. A filter cannot be applied to removed
@@ -36,6 +40,8 @@ export class SkipCount {
     const set = EventSet.unsettled(group, firstCounter, firstKept - 1);
     const [range] = set.extent;
     if (range === undefined || !hasTime()) return;
+    const isLong = set.end - range[0] > UNFILTERED_PREVIEW_EVENTS;
+    if (isLong && set.cursors.size === 0 && isUnfiltered(group.settings.filter)) return;
     const preview: Preview = { counters: new Map(), first: firstCounter, through: range[0] - 1 };
     this.preview = preview;
     try {
@@ -50,6 +56,12 @@ export class SkipCount {
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
     }
+  }
+
+  /** Call when a runner stops, because skips that it has not committed must be counted again. */
+  restart(): void {
+    this.next = 1;
+    this.untaken = 0;
   }
 
   /** The unrecorded count of a group that has no runner. */
@@ -80,4 +92,8 @@ export class SkipCount {
     this.next = firstCounter;
     return count;
   }
+}
+
+function isUnfiltered({ globs, exclude, types, where }: StoredFilter): boolean {
+  return globs.every((glob) => glob === DEFAULT_GLOB) && exclude.length + types.length + where.length === 0;
 }

@@ -71,6 +71,19 @@ test(
     await context.test('a worker that answers no pings keeps its job until the timeout', async () => {
       assert.equal((await reaches(blocked, { acknowledged: 1 })).redelivered, 0);
     });
+
+    await context.test('a restart of the node does not count as a failure', async () => {
+      const client = await newStream(cluster, 'restarted');
+      await appendJobs(client, 1);
+      const group = client.group('g', { maxDeliveries: 1 });
+      let runs = 0;
+      const stop = startWorker(group, ({ signal }) => ++runs === 1 && aborted(signal));
+      await until('the job has started', () => runs === 1);
+      await cluster.node(1).kill('SIGTERM');
+      await cluster.start();
+      await reaches(group, { acknowledged: 1, parked: 0 });
+      await stop();
+    });
   }),
 );
 
