@@ -2,7 +2,8 @@ import { BoundedQueue } from '../../base/index.js';
 import type { GroupOrder } from '../../machine/stream/index.js';
 import type { Lane, OpenEvent } from './open-event.js';
 
-/** Empty lanes are kept for reuse: as many as there are busy ones, plus this number. */
+/** Empty lanes are kept for reuse and dropped in bulk, because inserting into a large map is expensive. */
+const LANES_PER_BUSY_LANE = 6;
 const SPARE_LANES = 64;
 
 /**
@@ -99,7 +100,7 @@ export class Lanes {
   private vacate(lane: Lane): void {
     lane.last = undefined;
     this.busy--;
-    if (this.lanes.size <= 2 * this.busy + SPARE_LANES) return;
+    if (this.lanes.size <= LANES_PER_BUSY_LANE * this.busy + SPARE_LANES) return;
     const kept = new Map<string, Lane>();
     for (const each of this.lanes.values()) if (each.last !== undefined) kept.set(each.name, each);
     this.lanes = kept;
