@@ -11,6 +11,7 @@ COPY tsconfig.json tsconfig.build.json ./
 COPY scripts scripts
 COPY src src
 COPY cli cli
+COPY web web
 RUN node scripts/build.mjs
 
 FROM node:24-bookworm-slim AS packages

@@ -13,6 +13,12 @@ const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
 
 const CHECKS = [
   { name: 'types', command: [tool('tsc'), '-p', 'tsconfig.build.json', '--noEmit'] },
+  { name: 'console types', command: [tool('tsc'), '-p', 'web'] },
+  {
+    name: "the console's API types are current",
+    command: [process.execPath, '--import', 'tsx', 'scripts/console-types.ts', '--check'],
+    remedy: 'npm run docs',
+  },
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
   { name: 'pure folders compile without Node', command: [tool('tsc'), '-p', 'tsconfig.pure.json', '--noEmit'] },
   {

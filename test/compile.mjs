@@ -18,7 +18,7 @@ import { transform } from 'esbuild';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const OUTPUT = join(ROOT, '.setup', 'tests');
-const FOLDERS = ['src', 'cli', 'scripts', 'bench', 'test'];
+const FOLDERS = ['src', 'cli', 'web', 'scripts', 'bench', 'test'];
 const SETTINGS = ['test/compile.mjs', 'tsconfig.json', 'package-lock.json'];
 
 /** The absolute path of the output for a source file, given relative to the root. */

@@ -13,6 +13,7 @@ export const LONG = [
   'test/cluster/operations/budgets.test.ts',
   'test/cluster/produce/overload.test.ts',
   'test/cluster/api/browser.test.ts',
+  'test/cluster/console/',
   'test/cluster/consume/channels.test.ts',
   'test/cluster/faults/chaos.test.ts',
   'test/cluster/faults/clocks.test.ts',

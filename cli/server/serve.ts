@@ -62,7 +62,10 @@ function commanderOption(name: OptionName): Option {
 function flagsOf(command: Command): Flags {
   const flags: { -readonly [Name in OptionName]?: string | readonly string[] | true } = {};
   for (const name of OPTION_NAMES) {
-    const value: unknown = command.getOptionValue(commanderOption(name).attributeName());
+    const option = commanderOption(name);
+    const stored: unknown = command.getOptionValue(option.attributeName());
+    // Commander stores --no-x as x = false, and its absence as x = true.
+    const value = option.negate ? stored === false : stored;
     if (value === true || typeof value === 'string') flags[name] = value;
     else if (Array.isArray(value)) flags[name] = value.map(String);
   }

@@ -34,12 +34,13 @@ const HELP = `Starts a three-node Flotilla cluster on this machine; Ctrl-C stops
 `;
 
 /** Resolves when all three nodes have ended; the exit code says whether that was asked for. */
-export async function main(args) {
+export async function main(args, onReady = undefined) {
   const options = parse(args);
   if (options === undefined) return;
   const cluster = new Cluster(options);
   try {
     await cluster.start();
+    if (cluster.stopping === undefined) await onReady?.();
   } catch (error) {
     if (cluster.stopping === undefined) {
       process.exitCode = 1;
@@ -223,6 +224,8 @@ class Cluster {
 The cluster is ready. From another terminal, in ${process.cwd() === ROOT ? 'this folder' : ROOT}:
 
 ${lines.map(([command, meaning]) => `  ${command.padEnd(width)}    # ${meaning}`).join('\n')}
+
+Web console: http://127.0.0.1:${first + HTTP_OFFSET}/
 
 Ctrl-C stops all three; the next start finds the data again.`;
   }

@@ -17,7 +17,7 @@ import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { run } from './run.mjs';
 
-const SOURCES = ['src', 'cli'];
+const SOURCES = ['src', 'cli', 'web'];
 const SETTINGS = [
   'tsconfig.json',
   'tsconfig.build.json',
@@ -57,7 +57,7 @@ export async function build(root, children) {
     },
   );
   if (code !== 0) throw new Error('the build failed; the compiler says why above');
-  await Promise.all([bundleCommand(root, made), bundleClient(root, made)]);
+  await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
   writeFileSync(join(made, '.built-from'), builtFrom);
   const old = join(root, '.setup', 'dist-before');
   rmSync(old, { recursive: true, force: true });
@@ -91,6 +91,39 @@ async function bundleCommand(root, made) {
     format: 'esm',
     platform: 'node',
     target: 'node20.19',
+    logLevel: 'warning',
+  });
+}
+
+/** The packages that the console bundles. Their licenses ship beside it. */
+const CONSOLE_PACKAGES = [
+  '@fontsource-variable/geist',
+  '@fontsource-variable/geist-mono',
+  'eventsource-parser',
+  'openapi-fetch',
+  'preact',
+  'uplot',
+];
+
+/** The web console. src/http/console serves these files by name, and `npm run check` checks the types. */
+async function bundleConsole(root, made) {
+  const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
+  await bundle({
+    entryPoints: [
+      ...['main.tsx', 'main.css', 'index.html', 'logo.svg'].map((name) => join(root, 'web', name)),
+      ...CONSOLE_PACKAGES.map((name) => ({ in: join(root, 'node_modules', name, 'LICENSE'), out: `licenses/${name}` })),
+    ],
+    outdir: join(made, 'console'),
+    outbase: 'web',
+    assetNames: '[name]',
+    loader: { '.html': 'copy', '.svg': 'copy', '.woff2': 'file', '': 'copy' },
+    absWorkingDir: root,
+    // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
+    tsconfig: 'web/tsconfig.json',
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    target: 'es2023',
     logLevel: 'warning',
   });
 }

@@ -46,4 +46,9 @@ export const HTTP_LIMITS = {
   /** Events of one page: where nobody says how many, and at most. */
   httpPageEvents: 100,
   httpPageEventsMax: 1000,
+  /** Namespaces that one request for a level of the namespace tree counts. */
+  namespaceTreeScan: 250_000,
+  /** How long /v1/cluster/activity waits for a member, and how many unavailable streams it names. */
+  activityTimeoutMs: 2000,
+  activityStreamNames: 10,
 } as const;

@@ -57,7 +57,7 @@ export class Doors {
   private readonly batches: BatchThread;
 
   constructor(
-    { config, logging, metrics, storage, directory, security }: NodeParts,
+    { config, logging, metrics, space, storage, directory, security }: NodeParts,
     node: Inside,
     status: StatusLog | undefined,
   ) {
@@ -75,6 +75,7 @@ export class Doors {
       view: () => node.view(),
       limits,
       metrics,
+      space,
       storage,
       askNode: askNodeOver(security?.channel),
       newAllowance: (amount) => new Allowance(amount),
@@ -124,6 +125,7 @@ export class Doors {
         onConnected,
         onDefect,
       },
+      hasConsole: config.console,
       origins: config.corsOrigins,
       logger: logging.logger('http'),
     });

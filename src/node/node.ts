@@ -233,7 +233,15 @@ export class FlotillaNode implements Inside {
     await this.memberReadiness.reached(() => this.phase === 'serving');
     if (this.phase !== 'serving') return;
     this.doors.setServing(true);
-    this.parts.logging.logger('node').info({ address: this.address, httpPort: this.httpPort }, 'ready');
+    this.parts.logging
+      .logger('node')
+      .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
+  }
+
+  private consoleUrl(): string | undefined {
+    const { config, security } = this.parts;
+    if (!config.console || this.httpPort === undefined) return undefined;
+    return `${security ? 'https' : 'http'}://${this.address.replace(/\d+$/, String(this.httpPort))}/`;
   }
 
   /** What /readyz says. */

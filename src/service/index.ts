@@ -1,7 +1,7 @@
 export { type Caller, unrestricted } from '../base/index.js';
 export type { AccessUseCases } from './auth/access.js';
 export { authenticate } from './auth/authenticate.js';
-export { authorize } from './auth/authorize.js';
+export { authorize, requireAnyPermission } from './auth/authorize.js';
 export { RateLimits } from './auth/rate-limits.js';
 export type { TokenUseCases } from './auth/tokens.js';
 export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
@@ -43,6 +43,7 @@ export type { Relay } from './routing/relayed-calls.js';
 export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
 export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
 export type { EventUseCases, GetRequest, OpenedAs } from './streams/events.js';
+export { namespaceChildren } from './streams/namespace-tree.js';
 export type {
   NamespaceSummary,
   NamespacesRequest,

@@ -8,6 +8,7 @@ import { type TokenOptions, TokenUseCases } from './auth/tokens.js';
 import { BackupUseCases } from './backup/backup.js';
 import { CatalogueBackup } from './backup/catalogue-backup.js';
 import { RestoreUseCases } from './backup/restore.js';
+import { ActivityUseCases, type DiskSpace } from './cluster/activity.js';
 import { type AskNode, ClusterUseCases, type ClusterView } from './cluster/cluster.js';
 import { StatusUseCases } from './cluster/status-events.js';
 import { GroupUseCases } from './consumers/groups.js';
@@ -30,6 +31,7 @@ export interface ServiceOptions {
   readonly streams: Streams;
   readonly limits: EventLimits;
   readonly metrics: Metrics;
+  readonly space: DiskSpace;
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
   /** As of the moment at which it is asked for. */
   readonly view: () => ClusterView;
@@ -67,6 +69,7 @@ export class Service {
   readonly access: AccessUseCases;
   readonly tokens: TokenUseCases;
   readonly status: StatusUseCases;
+  readonly activity: ActivityUseCases;
   /** Accepts batches from producers until {@link Intake.drain}. */
   readonly intake: Intake;
 
@@ -85,6 +88,7 @@ export class Service {
     this.schedule = new ScheduleUseCases(calls.leader, reading, view);
     this.traces = new TraceUseCases(streams, reading, calls);
     this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
+    this.activity = new ActivityUseCases(view, calls.leader, metrics, options.space);
     this.status = new StatusUseCases(calls.leader);
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);

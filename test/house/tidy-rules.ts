@@ -8,9 +8,9 @@ export type Finding = string;
 const LINES_MAX = 400;
 const COLUMNS_MAX = 120;
 const VAGUE_NAMES = /^(utils?|helpers?|commons?|managers?|misc|stuff)$|[-.](utils?|helpers?|manager)$/;
-const CODE = new Set(['.ts', '.mjs', '.cjs', '.js']);
+const CODE = new Set(['.ts', '.tsx', '.mjs', '.cjs', '.js']);
 const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage', 'api-docs']);
-const GENERATED = 'src/wire/gen/';
+const GENERATED = /^(src\/wire|web)\/gen\//;
 
 /** Every file that is ours to keep in order, relative to `root`. */
 export function houseFiles(root: string): string[] {
@@ -21,7 +21,7 @@ export function houseFiles(root: string): string[] {
       if (entry.isDirectory()) return below(path);
       return entry.isFile() ? [path] : [];
     });
-  return below('').filter((path) => !path.startsWith(GENERATED));
+  return below('').filter((path) => !GENERATED.test(path));
 }
 
 export function longFiles(root: string): Finding[] {
@@ -82,7 +82,7 @@ export function postponedWork(root: string): Finding[] {
   const marks = /\b(?:TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|nocheck)/;
   return matches(
     root,
-    (path) => /^(src|cli|scripts|cluster-examples)\//.test(path),
+    (path) => /^(src|cli|web|scripts|cluster-examples)\//.test(path),
     marks,
     'postponed work belongs in an issue',
   );

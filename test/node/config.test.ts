@@ -21,6 +21,7 @@ describe('configuration: defaults', () => {
       maxTokenAgeMs: 86_400_000,
       rateLimits: [],
       metricsPublic: false,
+      console: true,
       measuredStreams: 100,
       corsOrigins: [],
       webhookNetworks: [],

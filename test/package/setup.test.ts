@@ -218,6 +218,7 @@ class Checkout {
     this.write('types.cjs', TYPES);
     this.write('src/index.ts', 'index');
     this.write('cli/main.ts', 'main');
+    this.write('web/main.tsx', 'console');
   }
 
   static async ready(context: TestContext): Promise<Checkout> {

@@ -6,7 +6,7 @@ import type { Schema } from './schema.js';
 
 type Keys = Readonly<Record<string, Schema>>;
 
-function object(always: Keys, sometimes: Keys = {}): Schema {
+export function object(always: Keys, sometimes: Keys = {}): Schema {
   return { type: 'object', properties: { ...always, ...sometimes }, required: Object.keys(always) };
 }
 
@@ -26,7 +26,7 @@ const NEXT = text('path of the next page; absent on the last page');
 const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
 const FILTER = object({ globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG });
 
-const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
+export const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
 
 export const NOTHING = object({});
 
@@ -164,7 +164,11 @@ export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
 
 // Access and the cluster
 
-const PERMISSION = object({ actions: listOf({ type: 'string', enum: ACTIONS }), streams: TEXTS, namespaces: TEXTS });
+export const PERMISSION = object({
+  actions: listOf({ type: 'string', enum: ACTIONS }),
+  streams: TEXTS,
+  namespaces: TEXTS,
+});
 const ACCOUNT_KEYS = { name: TEXT, permissions: listOf(PERMISSION), rateLimits: TEXTS, created: TIME };
 
 export const ACCOUNT = object(ACCOUNT_KEYS);

@@ -3,9 +3,12 @@ import { docsRoutes } from '../openapi/docs-page.js';
 import { openApiOf } from '../openapi/openapi.js';
 import { socketRoutes } from '../websocket/socket-routes.js';
 import { keyRoutes, tokenRoutes, userRoutes } from './access-routes.js';
+import { activityRoutes } from './activity-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
+import { identityRoutes } from './identity-routes.js';
+import { namespaceTreeRoutes } from './namespace-tree-routes.js';
 import { json, type Route } from './route.js';
 import { scheduleRoutes } from './schedule-routes.js';
 import { streamRoutes } from './stream-routes.js';
@@ -15,6 +18,7 @@ const ROUTES = [
   eventRoutes,
   socketRoutes,
   streamRoutes,
+  namespaceTreeRoutes,
   channelRoutes,
   groupRoutes,
   webhookRoutes,
@@ -22,7 +26,9 @@ const ROUTES = [
   keyRoutes,
   userRoutes,
   tokenRoutes,
+  identityRoutes,
   clusterRoutes,
+  activityRoutes,
 ];
 
 /** Everything below /v1, and the document and the page that tell of it. */

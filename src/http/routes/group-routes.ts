@@ -7,7 +7,7 @@ import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
 import * as answers from '../openapi/answer-schemas.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
+import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
 import { listAnswer, nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
@@ -81,6 +81,7 @@ const PARKED_PAGE_QUERY = {
 } as const;
 const UNPARK_QUERY = {
   ...PARKED_QUERY,
+  copyId: { ...TEXTS, description: 'only the parked events with these copy ids' },
   dryRun: { type: 'boolean', description: 'count the events without changing anything' },
 } as const;
 
@@ -343,10 +344,10 @@ function parkedRoutes(groups: Service['groups']): Route[] {
 
 function unparkingOf(
   names: Request['names'],
-  { glob: globs, ...terms }: { readonly glob?: readonly string[]; readonly limit?: number; readonly dryRun?: boolean },
+  { glob: globs, copyId: copyIds, ...terms }: QueryOf<typeof UNPARK_QUERY>,
 ): Parameters<Service['groups']['drop']>[1] {
   const { stream, name: group } = named(names);
-  return { stream, group, ...(globs && { globs }), ...terms };
+  return { stream, group, ...(globs && { globs }), ...(copyIds && { copyIds }), ...terms };
 }
 
 export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof RESET>): GroupStart {

@@ -12,6 +12,7 @@ import { isIPv6, type Socket } from 'node:net';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { Logger } from '../../raft-group/index.js';
 import { limitHandshakes, type ServerCertificates } from '../../rpc/server.js';
+import { consoleRoutes } from '../console/console-routes.js';
 import { apiRoutes } from '../routes/api-routes.js';
 import { type Answer, json, type Route } from '../routes/route.js';
 import { acceptSocket } from '../websocket/json-socket.js';
@@ -38,6 +39,8 @@ export interface HttpServerOptions extends HttpConnectionOptions {
   readonly requireMonitor?: ((authorization: string | undefined, peer?: string) => void) | undefined;
   /** What is served below /v1; absent: nothing. */
   readonly api?: Api | undefined;
+  /** Serves the web console at /. */
+  readonly hasConsole?: boolean;
   /** Other servers whose pages may call: https://shop.example. */
   readonly origins?: readonly string[];
   readonly logger: Logger;
@@ -60,6 +63,7 @@ export class HttpServer {
     const { certificates, api, origins = [], logger } = options;
     this.logger = logger;
     const routes = [...healthRoutes(options), ...(api === undefined ? [] : apiRoutes(api.service))];
+    if (options.hasConsole === true) routes.push(...consoleRoutes());
     const connections = new HttpConnections(options);
     this.shares = connections.shares;
     const handler = new RequestHandler({ routes, api, origins, logger, connections });

@@ -45,6 +45,7 @@ export const SERVER_OPTIONS = {
     summary: 'port for the HTTP API, metrics and health checks; 0 to disable',
     defaultInWords: 'port + 1000',
   },
+  'no-console': { group: 'Network', summary: 'do not serve the web console on the HTTP port' },
   'cluster-key': {
     argument: 'FILE',
     repeatable: true,

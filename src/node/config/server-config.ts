@@ -29,6 +29,8 @@ export interface ServerConfig {
   readonly rateLimits: readonly RateLimit[];
   /** Serve metrics without authentication. */
   readonly metricsPublic: boolean;
+  /** Serves the web console on the HTTP port. */
+  readonly console: boolean;
   /** Export per-stream metrics for the oldest N streams. */
   readonly measuredStreams: number;
   /** Allowed CORS origins, such as https://shop.example. */

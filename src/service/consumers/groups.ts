@@ -128,8 +128,15 @@ export class GroupUseCases {
       await reading.admit(() =>
         unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), scope),
       );
-    this.replay = leader.define({ name: 'groups.replay', ...MANAGING, run: unparking(true) });
-    this.drop = leader.define({ name: 'groups.drop', ...MANAGING, run: unparking(false) });
+    // An older leader would ignore `copyIds` and unpark every event.
+    const defineUnpark = (name: string, isReplay: boolean): LeaderCall<UnparkRequest, number> =>
+      sinceVersion4(
+        options.view,
+        ({ copyIds }) => copyIds && 'selecting parked events by id',
+        leader.define({ name, ...MANAGING, run: unparking(isReplay) }),
+      );
+    this.replay = defineUnpark('groups.replay', true);
+    this.drop = defineUnpark('groups.drop', false);
     this.parked = anywhere.listing('groups.parked', (...call) => this.parkedHere(...call));
     relayed.answerTo(JOIN, (caller, relay) => this.consume(caller, relayedMember(relay)));
   }

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { compileNamespaces, type EventId, parseEventId } from '../../event/index.js';
+import { compileNamespaces, type EventId, formatEventId, parseEventId } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, joined, type Unparking, without } from '../../machine/stream/index.js';
 import { type ParkedEvent, parkedEventOf, type Stream } from '../../stream/index.js';
 import type { Scope } from '../auth/authorize.js';
@@ -26,6 +26,8 @@ export interface ParkedRequest extends ParkedSelection {
 }
 
 export interface UnparkRequest extends ParkedSelection {
+  /** Only the events with these copies. An id that is no longer parked is ignored. */
+  readonly copyIds?: readonly string[];
   /** Change nothing. */
   readonly dryRun?: boolean;
 }
@@ -63,8 +65,11 @@ export async function unpark(
   scope: Scope | undefined,
 ): Promise<number> {
   if (scope !== undefined) requireManageable(stream, request.group, scope);
-  const selects = selectionOf(request, scope);
-  const limit = countOf(request.limit, 'limit');
+  const inNamespaces = selectionOf(request, scope);
+  const copyIds = request.copyIds && new Set(request.copyIds.map((id) => formatEventId(parseEventId(id, 'copyId'))));
+  const selects = ({ event, copyId }: ParkedEvent): boolean =>
+    inNamespaces(event.namespace) && (copyIds?.has(formatEventId(copyId)) ?? true);
+  const limit = Math.min(countOf(request.limit, 'limit'), copyIds?.size ?? Number.POSITIVE_INFINITY);
   let count = 0;
   await stream.consumers.unpark(request.group, async (group) => {
     const chosen = await choose(stream, group, reader, { selects, limit });
@@ -78,14 +83,14 @@ async function choose(
   stream: Stream,
   group: ConsumerGroup,
   reader: Reader,
-  { selects, limit }: { readonly selects: (namespace: string) => boolean; readonly limit: number },
+  { selects, limit }: { readonly selects: (parked: ParkedEvent) => boolean; readonly limit: number },
 ): Promise<Omit<Unparking, 'isReplay'>> {
   let copies: CounterRange[] = [];
   let count = 0;
   let all = 0;
   for await (const page of standing(stream, group, reader)) {
     all += page.length;
-    const selected = page.filter(({ parked }) => selects(parked.event.namespace)).slice(0, limit - count);
+    const selected = page.filter(({ parked }) => selects(parked)).slice(0, limit - count);
     count += selected.length;
     copies = joined([...copies, ...selected.map(({ range }) => range)]);
     checkRanges(joined([...group.unparked, ...copies]));

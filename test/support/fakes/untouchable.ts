@@ -27,6 +27,7 @@ export function serviceOfNobody(): Service {
     streams: untouchable('streams'),
     limits: { eventDataBytes: LIMITS.eventDataBytes },
     metrics: untouchable('metrics'),
+    space: untouchable('space'),
     storage: untouchable('storage'),
     view: untouchable('view'),
     askNode: untouchable('askNode'),

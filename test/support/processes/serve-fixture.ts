@@ -57,6 +57,7 @@ const config: ServerConfig = {
   maxTokenAgeMs: 1,
   rateLimits: [],
   metricsPublic: false,
+  console: true,
   measuredStreams: 100,
   corsOrigins: [],
   webhookNetworks: [],

@@ -1,0 +1,77 @@
+/**
+ * Updates the console's screenshots in docs/images from a local cluster with sample traffic. With `--all DIR`, it
+ * instead saves every page in both themes and at 400 px, for review.
+ */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { launchChromium } from '../test/support/browser/chromium.js';
+import { consoleUrl, DESKTOP, PHONE, Tab } from '../test/support/browser/tab.js';
+import { Cluster } from '../test/support/processes/cluster.js';
+import { createShop, PASSWORD, runShop } from './screenshots/shop.js';
+
+const { all } = parseArgs({ options: { all: { type: 'string' } } }).values;
+const IMAGES = fileURLToPath(new URL('../docs/images', import.meta.url));
+const IN_DOCS: Readonly<Record<string, string>> = { overview: 'light', events: 'dark', group: 'light' };
+const LOOKS = [
+  ['light', DESKTOP],
+  ['dark', DESKTOP],
+  ['phone', PHONE],
+] as const;
+/** The time for which the charts collect data. */
+const HISTORY_MS = all ? 12_000 : 60_000;
+
+async function capture(tab: Tab, name: string, path?: string): Promise<void> {
+  const { page } = tab;
+  if (path !== undefined) await tab.go(`#/${path}`);
+  for (const [look, viewport] of LOOKS) {
+    if (!all && IN_DOCS[name] !== look) continue;
+    await page.emulateMedia({ colorScheme: look === 'dark' ? 'dark' : 'light' });
+    await page.setViewportSize(all && look === 'phone' ? { ...viewport, height: 1300 } : viewport);
+    await page.mouse.move(0, 0);
+    await sleep(300);
+    await page.locator('.loading').first().waitFor({ state: 'detached' });
+    await page.screenshot({ path: all ? join(all, `${name}-${look}.png`) : join(IMAGES, `console-${name}.png`) });
+  }
+}
+
+const cluster = await Cluster.plan({ isSecure: true, args: ['--webhook-allow', '127.0.0.0/8'] });
+const stop = new AbortController();
+try {
+  await cluster.start();
+  const connect = (stream: string) => cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, stream });
+  await createShop(connect);
+  await using browser = await launchChromium();
+  await using tab = await Tab.open(browser, consoleUrl(cluster.node(1)), '#/streams/shop/groups/billing', {
+    deviceScaleFactor: all ? 1 : 1.5,
+  });
+  await capture(tab, 'login');
+  const traffic = runShop(connect, stop.signal);
+  await tab.logIn('ada', PASSWORD);
+  await sleep(HISTORY_MS);
+  await capture(tab, 'group');
+  await capture(tab, 'overview', '');
+  await tab.go('#/streams/shop/events?live=true');
+  await tab.button('Expand /orders/').click();
+  await capture(tab, 'events');
+  stop.abort();
+  await traffic;
+  if (all) {
+    await tab.button('Produce event').click();
+    await capture(tab, 'produce');
+    for (const page of ['scheduled', 'groups', 'webhooks', 'settings'])
+      await capture(tab, page, `streams/shop/${page}`);
+    await capture(tab, 'webhook', 'streams/shop/webhooks/warehouse');
+    for await (const { id } of connect('shop').read({ limit: 1 }))
+      await capture(tab, 'event', `streams/shop/events?event=${id}`);
+    await capture(tab, 'empty', 'streams/default/events');
+    for (const page of ['streams', 'access']) await capture(tab, page, page);
+    await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
+    await tab.sees('No quorum');
+    await capture(tab, 'outage', '');
+  }
+} finally {
+  stop.abort();
+  await cluster.close();
+}

@@ -1,0 +1,43 @@
+import type { Service } from '../../service/index.js';
+import { listOf, object } from '../openapi/answer-schemas.js';
+import { apiRoute, json, type Route } from './route.js';
+
+const BUCKET = object({
+  maxUs: { type: ['integer', 'null'], description: 'upper bound in microseconds; null in the last bucket' },
+  count: { type: 'integer' },
+});
+
+const NODE = object({
+  actorId: { type: 'integer' },
+  uptimeMs: { type: 'integer', description: 'time since the process started; use it to compute rates' },
+  eventsIn: { type: 'integer', description: 'events acknowledged since the start' },
+  eventsOut: { type: 'integer', description: 'events returned by reads since the start' },
+  appendLatency: { ...listOf(BUCKET), description: 'cumulative histogram of the time to commit a batch' },
+  replicaLag: { type: 'integer', description: 'committed log entries that the node lacks, across all streams' },
+  diskFreeBytes: { type: 'integer' },
+  diskMinFreeBytes: { type: 'integer', description: 'free space below which new events are rejected' },
+});
+
+const ACTIVITY = object({
+  nodes: { ...listOf(NODE), description: 'the members that responded' },
+  unavailableStreams: {
+    ...object({ count: { type: 'integer' }, names: listOf({ type: 'string' }) }),
+    description: 'streams without a leader or a reachable majority, and the names of the first few',
+  },
+});
+
+export function activityRoutes({ activity }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/cluster/activity',
+      {
+        call: 'ClusterService/GetStatus',
+        id: 'getActivity',
+        summary: 'Get the traffic, replica lag and disk space of every node',
+        answer: ACTIVITY,
+      },
+      async ({ caller }) => json(200, await activity.get(caller)),
+    ),
+  ];
+}

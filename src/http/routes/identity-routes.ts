@@ -1,0 +1,34 @@
+import { requireAnyPermission } from '../../service/index.js';
+import { listOf, object, PERMISSION } from '../openapi/answer-schemas.js';
+import { apiRoute, json, type Route } from './route.js';
+
+const IDENTITY = object(
+  { permissions: listOf(PERMISSION) },
+  {
+    account: {
+      ...object({ kind: { type: 'string', enum: ['key', 'user'] }, name: { type: 'string' } }),
+      description: 'absent if the cluster is not secured',
+    },
+  },
+);
+
+export function identityRoutes(): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/identity',
+      {
+        // gRPC has no equivalent. Like this call, the route is open to every authenticated caller.
+        call: 'ClusterService/ListMembers',
+        id: 'getIdentity',
+        summary: "Get the caller's account and permissions",
+        answer: IDENTITY,
+      },
+      async ({ caller }) => {
+        requireAnyPermission(caller);
+        const { account, permissions } = caller;
+        return json(200, { account: account && { kind: account.kind, name: account.name }, permissions });
+      },
+    ),
+  ];
+}

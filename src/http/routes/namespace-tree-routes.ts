@@ -1,0 +1,44 @@
+import { LIMITS } from '../../base/index.js';
+import { namespaceChildren, type Service } from '../../service/index.js';
+import { object, page } from '../openapi/answer-schemas.js';
+import { apiRoute, json, type Route } from './route.js';
+import { nextPath, PAGE_QUERY } from './stream-routes.js';
+
+const QUERY = {
+  ...PAGE_QUERY,
+  prefix: { type: 'string', description: 'path of a branch, such as /orders/ (default: the root)' },
+} as const;
+
+const CHILD = object({
+  path: { type: 'string' },
+  branch: { type: 'boolean', description: 'if true, this covers all namespaces that start with the path' },
+  events: { type: 'integer' },
+  namespaces: { type: 'integer' },
+  truncated: { type: 'boolean', description: 'the branch is too large to count, so the counts are lower bounds' },
+});
+
+export function namespaceTreeRoutes({ streams }: Service): Route[] {
+  return [
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/namespaces/children',
+      {
+        call: 'NamespaceService/ListNamespaces',
+        id: 'listNamespaceChildren',
+        summary: 'List one level of the namespace tree, with event counts',
+        answer: page('children', CHILD),
+        query: QUERY,
+      },
+      async ({ caller, names: { stream = '' }, query: text, publicPath, signal }, query) => {
+        const { prefix = '', after = '', limit = LIMITS.httpPageEvents } = query;
+        const { children, hasMore } = await namespaceChildren(
+          (terms) => streams.namespaces(caller, { stream, ...terms }, signal),
+          { prefix, after, limit },
+        );
+        const last = hasMore ? children.at(-1) : undefined;
+        const path = nextPath(publicPath, text);
+        return json(200, { children, next: last && path(last.path) });
+      },
+    ),
+  ];
+}

@@ -1,0 +1,125 @@
+import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
+import { isHeldBy } from '../../machine/cluster/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import { authorize, uncounted } from '../auth/authorize.js';
+import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import type { ClusterView } from './cluster.js';
+import { requireCluster } from './members.js';
+
+type TrafficMetrics = Pick<Metrics, 'eventsIn' | 'eventsOut' | 'appendSeconds'>;
+
+export interface DiskSpace {
+  readonly freeBytes: number;
+  /** New events are rejected below this. */
+  readonly thresholdBytes: number;
+}
+
+/** A node's counters since it started, and its disk space. */
+interface NodeCounters {
+  readonly uptimeMs: number;
+  readonly eventsIn: number;
+  readonly eventsOut: number;
+  /** A cumulative histogram. The last bucket has no upper bound. */
+  readonly appendLatency: readonly { readonly maxUs: number | null; readonly count: number }[];
+  readonly diskFreeBytes: number;
+  readonly diskMinFreeBytes: number;
+}
+
+interface Sample {
+  readonly counters: NodeCounters;
+  readonly ledGroups: readonly GroupId[];
+  /** Committed log entries that each follower lacks, summed over the streams that this node leads. */
+  readonly followerLag: ReadonlyMap<ActorId, number>;
+}
+
+export interface ClusterActivity {
+  /** The members that responded. */
+  readonly nodes: readonly (NodeCounters & { readonly actorId: ActorId; readonly replicaLag: number })[];
+  /** Streams without a leader or a reachable majority, and the names of the first few. */
+  readonly unavailableStreams: { readonly count: number; readonly names: readonly string[] };
+}
+
+/** Collects traffic and availability from all members. It needs no quorum, so it also works during an outage. */
+export class ActivityUseCases {
+  private readonly view: () => ClusterView;
+  private readonly sampleAt: LeaderCall<NodeRequest, Sample>;
+
+  constructor(view: () => ClusterView, leader: LeaderCalls, metrics: TrafficMetrics, space: DiskSpace) {
+    this.view = view;
+    this.sampleAt = leader.defineAt(() => requireCluster(view()), {
+      name: 'members.activity',
+      action: 'monitor',
+      isRead: true,
+      run: async () => ({ counters: await countersOf(metrics, space), ...leadershipOf(view()) }),
+    });
+  }
+
+  async get(caller: Caller): Promise<ClusterActivity> {
+    authorize(caller, 'monitor');
+    const view = this.view();
+    const { streams } = requireCluster(view).state;
+    const samples = new Map<ActorId, Sample>();
+    // A node of an earlier release is reachable, but does not report which streams it leads.
+    const outdated = new Set<ActorId>();
+    const ask = async (actor: ActorId): Promise<void> => {
+      try {
+        const signal = AbortSignal.timeout(LIMITS.activityTimeoutMs);
+        samples.set(actor, await this.sampleAt(uncounted(caller), { stream: '', actor }, signal));
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        if (error.code === 'UPGRADE_NEEDED') outdated.add(actor);
+      }
+    };
+    await Promise.all(view.members.map(({ actor }) => ask(actor)));
+    const led = new Set([...samples.values()].flatMap(({ ledGroups }) => ledGroups));
+    const unavailable = streams.filter(
+      (entry) =>
+        entry.restoredBy === undefined &&
+        !led.has(entry.group) &&
+        ![...outdated].some((actor) => isHeldBy(entry, actor)),
+    );
+    const nodes = [...samples].map(([actorId, { counters }]) => ({
+      actorId,
+      replicaLag: [...samples.values()].reduce((sum, { followerLag }) => sum + (followerLag.get(actorId) ?? 0), 0),
+      ...counters,
+    }));
+    return {
+      nodes: nodes.sort((one, other) => one.actorId - other.actorId),
+      unavailableStreams: {
+        count: unavailable.length,
+        names: unavailable.slice(0, LIMITS.activityStreamNames).map(({ name }) => name),
+      },
+    };
+  }
+}
+
+function leadershipOf({ streams, links }: ClusterView): Omit<Sample, 'counters'> {
+  const followerLag = new Map<ActorId, number>();
+  const ledGroups: GroupId[] = [];
+  for (const { group } of streams) {
+    if (group.role !== 'leader') continue;
+    for (const [actor, index] of group.matchIndexes() ?? [])
+      followerLag.set(actor, (followerLag.get(actor) ?? 0) + Math.max(0, group.commitIndex - index));
+    // The leader of an idle stream sends no heartbeats, so it can keep its role after it has lost its majority.
+    const { members, learners } = group.membership;
+    const voters = members.filter(({ actor }) => !learners.includes(actor));
+    const connected = voters.filter(({ actor }) => actor === group.self || links.get(actor) === 'open');
+    if (2 * connected.length > voters.length) ledGroups.push(group.id);
+  }
+  return { ledGroups, followerLag };
+}
+
+async function countersOf(metrics: TrafficMetrics, space: DiskSpace): Promise<NodeCounters> {
+  const read = async (metric: Metrics['eventsIn']): Promise<number> => (await metric.get()).values[0]?.value ?? 0;
+  const { values } = await metrics.appendSeconds.get();
+  return {
+    uptimeMs: Math.round(performance.now()),
+    eventsIn: await read(metrics.eventsIn),
+    eventsOut: await read(metrics.eventsOut),
+    appendLatency: values.flatMap(({ labels: { le }, value: count }) =>
+      le === undefined ? [] : { maxUs: typeof le === 'number' ? Math.round(le * 1e6) : null, count },
+    ),
+    diskFreeBytes: Math.max(0, Math.floor(space.freeBytes)),
+    diskMinFreeBytes: Math.floor(space.thresholdBytes),
+  };
+}

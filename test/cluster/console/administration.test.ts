@@ -1,0 +1,194 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { consoleFixture } from '../../support/browser/console-fixture.js';
+import { consoleUrl, MARKUP, PHONE, type Tab } from '../../support/browser/tab.js';
+import { Receiver, verified } from '../../support/clients/receiver.js';
+import { getOverTls } from '../../support/processes/secure-cluster.js';
+import { until } from '../../support/until.js';
+
+const PASSWORD = `long ${MARKUP}`;
+
+describe('the console on a secured cluster', () => {
+  const { cluster, open } = consoleFixture({ nodes: 1, isSecure: true, args: ['--webhook-allow', '127.0.0.0/8'] });
+  const clientOf = (stream = 'default'): FlotillaClient =>
+    cluster().client({ ca: cluster().key.ca, identity: cluster().key.identity, stream });
+  let admin: Promise<unknown> | undefined;
+  const openAsAdmin = async (path: string): Promise<Tab> => {
+    admin ??= clientOf().access.createUser('root', PASSWORD, [{ actions: ['admin'] }]);
+    await admin;
+    const tab = await open(path);
+    await tab.logIn('root', PASSWORD);
+    return tab;
+  };
+
+  it('creates, configures and deletes a stream', async () => {
+    await using tab = await openAsAdmin('#/streams');
+    await tab.submit('Create stream', { Name: '<b>x' });
+    await tab.sees('<b>x', tab.dialog.getByRole('alert'));
+    await tab.submit(undefined, { Name: 'orders', 'Maximum age': '1.5' });
+    await tab.sees('1.5 d', tab.row('orders'));
+    await tab.checkAccessibility();
+    await tab.link('Settings', tab.row('orders')).click();
+    await tab.submit('Edit retention', { 'Maximum events': '5000' });
+    await tab.sees(/1\.5 d[\s\S]*Unlimited[\s\S]*5,000/, tab.card('Retention'));
+    await tab.submit('Add schema', {
+      'Namespace glob': `/${MARKUP}`,
+      'JSON Schema': JSON.stringify({ title: MARKUP, type: 'array' }),
+    });
+    await tab.sees(MARKUP, tab.card('Schemas'));
+    const client = clientOf('orders');
+    const event = { namespace: `/${MARKUP}`, data: {} };
+    await assert.rejects(client.produce(event), { code: 'SCHEMA_VIOLATION' });
+    await tab.submit('Create channel', { Name: 'marked', 'Namespace globs': `/${MARKUP}` });
+    await tab.sees(MARKUP, tab.row('marked'));
+    await tab.checkAccessibility();
+    await tab.submit('Remove');
+    await tab.sees('No schemas');
+    await client.append([event, { namespace: '/other' }]);
+    await tab.link('marked').click();
+    await tab.lists([event.namespace]);
+    await tab.page.goBack();
+    await tab.submit('Delete');
+    await tab.sees('No channels');
+    await tab.button('Delete stream').click();
+    await tab.fill({ "Type the stream's name to confirm": 'order' });
+    assert.ok(await tab.button('Delete', tab.dialog).isDisabled());
+    await tab.submit(undefined, { "Type the stream's name to confirm": 'orders' });
+    await tab.sees('1 stream');
+    await assert.rejects(client.produce(event), { code: 'NOT_FOUND' });
+  });
+
+  it('replays and drops selected parked events, and resets a group', async () => {
+    const client = clientOf();
+    await client.produce({ namespace: '/unrelated' });
+    await client.append([1, 2, 3].map((job) => ({ namespace: `/jobs/${job}` })));
+    await using tab = await openAsAdmin('#/streams/default/groups');
+    await tab.submit('Create group', { Name: 'jobs', 'Namespace globs': '/jobs/*', 'Maximum attempts': '1' });
+    await tab.sees('No consumers', tab.row('jobs'));
+    await tab.checkAccessibility();
+    await tab.link('jobs').click();
+    await tab.sees(/Backlog\s+3\s[\s\S]*Oldest\s+\d/, tab.page.locator('.stats'));
+    await tab.button('Pause').click();
+    await tab.sees('Paused', tab.page.locator('.page-header'));
+    await tab.button('Resume').click();
+    const seen: string[] = [];
+    const stop = new AbortController();
+    const worker = client.group('jobs').run(
+      async (delivery) => {
+        if (seen.push(delivery.event.namespace) <= 3) throw new Error(MARKUP);
+      },
+      { signal: stop.signal, concurrency: 1, onFailure: () => undefined },
+    );
+    await tab.lists(['/jobs/1', '/jobs/2', '/jobs/3']);
+    await tab.sees(MARKUP, tab.row('/jobs/2'));
+    await tab.sees('127.0.0.1', tab.card('Consumers'));
+    await tab.checkAccessibility();
+    await tab.row('/jobs/2').getByRole('checkbox').check();
+    await tab.button('Replay selected').click();
+    await tab.lists(['/jobs/1', '/jobs/3']);
+    await tab.row('/jobs/3').getByRole('checkbox').check();
+    await tab.submit('Drop selected');
+    await tab.lists(['/jobs/1']);
+    await until('the event is replayed', () => seen.length > 3);
+    assert.deepEqual(seen.slice(3), ['/jobs/2']);
+    await tab.submit('Reset');
+    await until('all events are redelivered', () => seen.length >= 7);
+    stop.abort();
+    await worker;
+    await tab.submit('Delete');
+    await tab.sees('No consumer groups');
+  });
+
+  it('creates, tests and pauses a webhook, and shows its responses as text', async (context) => {
+    const receiver = await Receiver.start(
+      (_, count) => (response) => response.writeHead(count === 2 ? 500 : 200).end(MARKUP),
+    );
+    context.after(() => receiver.stop());
+    await using tab = await openAsAdmin('#/streams/default/webhooks');
+    await tab.submit('Create webhook', { Name: 'shop', URL: receiver.url, 'Request headers': 'x-token: a:b' });
+    const secret = await tab.text(tab.dialog.locator('pre'));
+    await tab.button('Done').click();
+    await tab.sees('Active', tab.row('shop'));
+    await tab.checkAccessibility();
+    await tab.link('shop').click();
+    await tab.submit('Send test');
+    await tab.sees(MARKUP, tab.dialog);
+    await tab.button('Done').click();
+    const [sent] = receiver.requests;
+    assert.ok(sent && verified(sent, secret));
+    assert.equal(sent.headers['x-token'], 'a:b');
+    await tab.sees(/x-token[\s\S]*Unique across streams/, tab.card('Settings'));
+    await clientOf().produce({ namespace: '/hooked' });
+    await tab.button('Failed').click();
+    await tab.sees('500', tab.row(MARKUP));
+    await tab.button('Pause').click();
+    await tab.sees('Deliveries are paused');
+    await tab.checkAccessibility();
+    await tab.button('Resume').click();
+    await tab.sees('Active');
+    await tab.submit('Delete');
+    await tab.sees('No webhooks');
+  });
+
+  it('manages users, and logs in and out without exposing credentials', async () => {
+    await using tab = await openAsAdmin('#/access');
+    await tab.submit('Create user', {
+      Name: 'ann',
+      Password: PASSWORD,
+      'Read events': true,
+      'Namespace globs': `/${MARKUP}`,
+    });
+    await tab.sees(MARKUP, tab.row('ann'));
+    await tab.submit(tab.button('Set password', tab.row('ann')), { 'New password': 'another password' });
+    await tab.sees('Changed the password');
+    await tab.checkAccessibility();
+    const [token = ''] = await tab.page.evaluate<string[]>('Object.values(sessionStorage)');
+    assert.deepEqual(
+      tab.requests.filter((url) => url.includes(token) || url.includes('onerror')),
+      [],
+    );
+    assert.deepEqual(await tab.page.context().storageState(), { cookies: [], origins: [] });
+    await tab.page.reload();
+    await tab.button('Log out root').click();
+    await tab.logIn('ann', PASSWORD);
+    await tab.sees('password', tab.page.getByRole('alert'));
+    assert.equal(await tab.page.evaluate('sessionStorage.length'), 0);
+    await tab.checkAccessibility();
+    await tab.logIn('ann', 'another password');
+    await tab.sees('requires the admin permission');
+  });
+
+  it('shows a secret once, hides what the key may not do, and ends its session on revocation', async () => {
+    await clientOf().append([{ namespace: '/public/1' }, { namespace: '/private/1' }]);
+    await using tab = await openAsAdmin('#/access');
+    await tab.submit('Create API key', { Name: 'viewer', 'Read events': true, 'Namespace globs': '/public/**' });
+    const secret = await tab.text(tab.dialog.locator('pre'));
+    await tab.button('Done').click();
+    await tab.sees('/public/**', tab.row('viewer'));
+    assert.ok(!(await tab.page.content()).includes(secret));
+
+    await using viewer = await open();
+    await viewer.page.setViewportSize(PHONE);
+    await viewer.button('API key').click();
+    await viewer.fill({ 'API key or token': secret });
+    await viewer.button('Log in').click();
+    await viewer.sees('1 stream');
+    await viewer.button('Menu').click();
+    assert.doesNotMatch(await viewer.text(), /Create stream|Overview|Access|Webhooks|Settings/);
+    await viewer.link('Events').click();
+    await viewer.button('Live tail').click();
+    await viewer.lists(['/public/1']);
+    await viewer.sees('/public', viewer.card('Namespaces'));
+    assert.doesNotMatch(await viewer.text(), /Produce event|private/);
+    const [token] = await viewer.page.evaluate<string[]>('Object.values(sessionStorage)');
+    assert.notEqual(token, secret);
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    const url = `${consoleUrl(cluster().node(1))}v1/streams/default/events`;
+    const append = { method: 'POST', body: '{"namespace":"/public/2"}' };
+    assert.equal((await getOverTls(url, [cluster().key.ca], headers, undefined, append)).status, 403);
+
+    await tab.submit(tab.button('Revoke', tab.row('viewer')));
+    await viewer.sees('Your session has expired or was revoked');
+  });
+});

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { consoleFixture } from '../../support/browser/console-fixture.js';
+import { consoleUrl } from '../../support/browser/tab.js';
+
+describe('the console during outages', () => {
+  const fixture = consoleFixture({});
+
+  it('tails every event once across a killed leader, a lost quorum and restarts', async () => {
+    const cluster = fixture.cluster();
+    const client = cluster.client();
+    await using onLeader = await fixture.open('#/streams/default/events?live=true', consoleUrl(await cluster.leader()));
+    const leader = cluster.nodes.find((node) => onLeader.page.url().startsWith(consoleUrl(node)));
+    const [survivor, third] = cluster.nodes.filter((node) => node !== leader);
+    assert.ok(leader && survivor && third);
+    await using tab = await fixture.open('#/streams/default/events?live=true', consoleUrl(survivor));
+    const expected: string[] = [];
+    const produce = async (count: number): Promise<void> => {
+      const namespaces = Array.from({ length: count }, (_, at) => `/n/${expected.length + at}`);
+      await client.append(namespaces.map((namespace) => ({ namespace })));
+      expected.unshift(...namespaces.reverse());
+    };
+    await produce(5);
+    await Promise.all([tab.lists(expected), onLeader.lists(expected)]);
+
+    await leader.kill();
+    // More than a new tail would fetch, so the console must resume from its position.
+    await produce(70);
+    await tab.lists(expected);
+    await tab.sees(`Node ${leader.actor} is down`);
+    await onLeader.sees('Connection lost');
+
+    await tab.link('Overview').click();
+    await third.kill();
+    await tab.sees('No quorum for 1 stream: default');
+    await tab.sees('Down', tab.row(`Node ${third.actor}`));
+    await tab.checkAccessibility();
+
+    await cluster.start();
+    await produce(5);
+    await onLeader.lists(expected);
+    await onLeader.page.getByText('Connection lost').waitFor({ state: 'detached' });
+    await tab.sees(/Healthy[\s\S]*In sync[\s\S]*iB free/, tab.row(`Node ${leader.actor}`));
+    await tab.page.getByText('No quorum for').waitFor({ state: 'detached' });
+  });
+
+  it('charts the traffic of other nodes', async () => {
+    const cluster = fixture.cluster();
+    const [follower] = await cluster.followers();
+    await using tab = await fixture.open('', follower && consoleUrl(follower));
+    const client = cluster.client();
+    const appends: Promise<unknown>[] = [];
+    const load = setInterval(() => appends.push(client.produce({ namespace: '/load' })), 100);
+    try {
+      await tab.sees(/Appended [1-9]/, tab.card('Throughput'));
+      await tab.sees(/Median [\d.]+ m?s/, tab.card('Append latency'));
+    } finally {
+      clearInterval(load);
+      await Promise.all(appends);
+    }
+  });
+
+  it('lists a quarantined replica', async () => {
+    const cluster = fixture.cluster();
+    const client = cluster.client({ stream: 'fragile' });
+    const { actorIds } = await client.createStream('fragile', { replicas: 1 });
+    await client.produce({ namespace: '/only-copy' });
+    const holder = cluster.node(actorIds[0] ?? 0);
+    await holder.kill('SIGTERM');
+    rmSync(join(cluster.dataDir, `node-${holder.actor}`, 'groups/2/hard-state'));
+    await cluster.start();
+    await using tab = await fixture.open();
+    await tab.sees('1 corrupt replica quarantined');
+    await tab.sees(/fragile[\s\S]*damaged-1[\s\S]*Waiting for a majority/, tab.card('Quarantined replicas'));
+    await tab.checkAccessibility();
+  });
+});

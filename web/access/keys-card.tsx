@@ -1,0 +1,67 @@
+import type { VNode } from 'preact';
+import { api, dataOf, listAll } from '../api/client.js';
+import { SLOW_POLL_MS, useQuery } from '../state/query.js';
+import { Secret } from '../ui/copy.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Card } from '../ui/layout.js';
+import { AccountTable } from './account-table.js';
+import { accountOf, PermissionFields } from './permissions.js';
+
+export function KeysCard(): VNode {
+  const keys = useQuery(
+    [],
+    (signal) => listAll(async (query) => (await dataOf(api.GET('/v1/keys', { params: { query }, signal }))).keys),
+    SLOW_POLL_MS,
+  );
+  return (
+    <Card title="API keys" actions={<CreateKey />}>
+      <Loaded query={keys}>
+        {(accounts) => (
+          <AccountTable
+            accounts={accounts}
+            actions={({ name }) => <KeyActions name={name} />}
+            empty={<Empty title="No API keys">Applications authenticate with an API key.</Empty>}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function CreateKey(): VNode {
+  const create = async (values: Values): Promise<VNode> => {
+    const { secret } = await dataOf(api.POST('/v1/keys', { body: accountOf(values) }));
+    return <Secret secret={secret} />;
+  };
+  return (
+    <FormButton label="Create API key" submit="Create" icon="plus" run={create}>
+      <TextField label="Name" name="name" required />
+      <PermissionFields />
+    </FormButton>
+  );
+}
+
+function KeyActions({ name }: { name: string }): VNode {
+  const params = { path: { name } };
+  const rotate = async (): Promise<VNode> => {
+    const { secret } = await dataOf(api.POST('/v1/keys/{name}/secret', { params, body: {} }));
+    return <Secret secret={secret} />;
+  };
+  const revoke = async (): Promise<string> => {
+    await api.DELETE('/v1/keys/{name}', { params });
+    return `Revoked API key ${name}`;
+  };
+  return (
+    <>
+      <FormButton label="Rotate" title={`Rotate API key ${name}`} run={rotate}>
+        <p>This creates a new secret. The old one stays valid for a day.</p>
+      </FormButton>
+      <FormButton label="Revoke" title={`Revoke API key ${name}`} variant="danger" run={revoke}>
+        <p>The key, its tokens and its open connections stop working immediately.</p>
+      </FormButton>
+    </>
+  );
+}

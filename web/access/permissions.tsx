@@ -1,0 +1,67 @@
+import type { VNode } from 'preact';
+import type { Account, Action, Permission } from '../api/types.js';
+import { Checkbox, TextArea, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Badge } from '../ui/layout.js';
+
+const ACTIONS: Readonly<Record<Action, string>> = {
+  read: 'Read events',
+  append: 'Append events',
+  consume: 'Consume in groups',
+  manage: 'Manage streams',
+  monitor: 'Monitor the cluster',
+  admin: 'Administer everything',
+};
+
+export function PermissionFields(): VNode {
+  return (
+    <>
+      <fieldset class="checkboxes">
+        <legend>Allowed actions</legend>
+        {Object.entries(ACTIONS).map(([action, label]) => (
+          <Checkbox key={action} name={action} label={label} />
+        ))}
+      </fieldset>
+      <div class="field-row">
+        <TextArea label="Streams" name="streams" placeholder="All streams" hint="One per line." />
+        <TextArea label="Namespace globs" name="namespaces" placeholder="All namespaces" hint="One per line." />
+      </div>
+      <TextField
+        label="Rate limits"
+        name="rateLimits"
+        placeholder="append=100/s read=600/m"
+        hint="Leave empty for the node's defaults."
+      />
+    </>
+  );
+}
+
+export function accountOf(values: Values): Omit<Account, 'created'> {
+  const actions = (Object.keys(ACTIONS) as Action[]).filter((action) => values.checked(action));
+  if (actions.length === 0) throw new Error('Select at least one action.');
+  return {
+    name: values.text('name'),
+    permissions: [{ actions, streams: values.lines('streams'), namespaces: values.lines('namespaces') }],
+    rateLimits: values.optional('rateLimits')?.split(/\s+/) ?? [],
+  };
+}
+
+export function PermissionSummary({ permission: { actions, streams, namespaces } }: { permission: Permission }): VNode {
+  return (
+    <div class="chips">
+      {actions.includes('admin') ? (
+        <Badge tone="warning">admin</Badge>
+      ) : (
+        actions.map((action) => (
+          <Badge key={action} tone="info">
+            {action}
+          </Badge>
+        ))
+      )}
+      <span class="muted">on {streams.join(', ') || 'all streams'}</span>
+      {namespaces.map((glob) => (
+        <code key={glob}>{glob}</code>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,25 @@
+import { createContext } from 'preact';
+import { useContext } from 'preact/hooks';
+import type { Action, Identity } from '../api/types.js';
+
+export const Session = createContext<Identity>({ permissions: [] });
+
+/** These checks decide only what to show. The server authorizes every request. */
+export interface Rights {
+  /** Allowed on all namespaces of the stream. Without a stream: on the whole cluster. */
+  all(action: Action, stream?: string): boolean;
+  /** Allowed on some namespaces of the stream. Without a stream: of any stream. */
+  some(action: Action, stream?: string): boolean;
+}
+
+export function useRights(): Rights {
+  const { permissions } = useContext(Session);
+  const granted = (action: Action) => permissions.filter(({ actions }) => actions.includes(action));
+  const covers = (streams: readonly string[], stream?: string): boolean =>
+    streams.length === 0 || streams.some((name) => name.toLowerCase() === stream?.toLowerCase());
+  return {
+    all: (action, stream) =>
+      granted(action).some(({ streams, namespaces }) => namespaces.length === 0 && covers(streams, stream)),
+    some: (action, stream) => granted(action).some(({ streams }) => stream === undefined || covers(streams, stream)),
+  };
+}

@@ -1,0 +1,75 @@
+import type { VNode } from 'preact';
+import { api, dataOf, listAll } from '../api/client.js';
+import { SLOW_POLL_MS, useQuery } from '../state/query.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { PasswordField, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Card } from '../ui/layout.js';
+import { AccountTable } from './account-table.js';
+import { accountOf, PermissionFields } from './permissions.js';
+
+export function UsersCard(): VNode {
+  const users = useQuery(
+    [],
+    (signal) => listAll(async (query) => (await dataOf(api.GET('/v1/users', { params: { query }, signal }))).users),
+    SLOW_POLL_MS,
+  );
+  return (
+    <Card title="Users" actions={<CreateUser />}>
+      <Loaded query={users}>
+        {(accounts) => (
+          <AccountTable
+            accounts={accounts}
+            actions={({ name }) => <UserActions name={name} />}
+            empty={<Empty title="No users">People log in with a user name and a password.</Empty>}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function CreateUser(): VNode {
+  const create = async (values: Values): Promise<string> => {
+    const body = { ...accountOf(values), password: values.text('password') };
+    await api.POST('/v1/users', { body });
+    return `Created user ${body.name}`;
+  };
+  return (
+    <FormButton label="Create user" submit="Create" icon="plus" run={create}>
+      <div class="field-row">
+        <TextField label="Name" name="name" required />
+        <PasswordField label="Password" name="password" autocomplete="new-password" />
+      </div>
+      <PermissionFields />
+    </FormButton>
+  );
+}
+
+function UserActions({ name }: { name: string }): VNode {
+  const params = { path: { name } };
+  const setPassword = async (values: Values): Promise<string> => {
+    await api.PATCH('/v1/users/{name}', { params, body: { password: values.text('password') } });
+    return `Changed the password of ${name}`;
+  };
+  const remove = async (): Promise<string> => {
+    await api.DELETE('/v1/users/{name}', { params });
+    return `Deleted user ${name}`;
+  };
+  return (
+    <>
+      <FormButton label="Set password" title={`Set the password of ${name}`} submit="Save" run={setPassword}>
+        <PasswordField
+          label="New password"
+          name="password"
+          autocomplete="new-password"
+          hint="This ends all of the user's sessions."
+        />
+      </FormButton>
+      <FormButton label="Delete" title={`Delete user ${name}`} variant="danger" run={remove}>
+        <p>The user's sessions and tokens stop working immediately.</p>
+      </FormButton>
+    </>
+  );
+}

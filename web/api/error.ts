@@ -1,0 +1,28 @@
+export interface Problem {
+  readonly code?: string;
+  readonly detail?: string;
+  readonly retryAfterMs?: number;
+}
+
+export class ApiError extends Error {
+  /** 0 if there was no complete response. */
+  readonly status: number;
+  readonly code: string | undefined;
+  readonly retryAfterMs: number;
+
+  constructor(status: number, { code, detail, retryAfterMs = 0 }: Problem) {
+    super(detail ?? `The request failed with HTTP status ${status}.`);
+    this.status = status;
+    this.code = code;
+    this.retryAfterMs = retryAfterMs;
+  }
+
+  get isTransient(): boolean {
+    return this.status === 0 || this.status === 429 || this.status >= 500 || this.code === 'NOT_LEADER';
+  }
+}
+
+export function toApiError(error: unknown): ApiError {
+  if (error instanceof ApiError) return error;
+  return new ApiError(0, { detail: error instanceof Error ? error.message : String(error) });
+}

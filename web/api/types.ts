@@ -1,0 +1,29 @@
+import type { MethodResponse } from 'openapi-fetch';
+import type { paths } from '../gen/openapi.js';
+import type { api } from './client.js';
+
+type ReadablePath = { [Path in keyof paths]: paths[Path] extends { get: object } ? Path : never }[keyof paths];
+type Get<Path extends ReadablePath> = MethodResponse<typeof api, 'get', Path>;
+
+export type Identity = Get<'/v1/identity'>;
+export type Permission = Identity['permissions'][number];
+export type Action = Permission['actions'][number];
+export type Account = Get<'/v1/users/{name}'>;
+export type ClusterStatus = Get<'/v1/cluster'>;
+export type Activity = Get<'/v1/cluster/activity'>;
+export type StreamSummary = Get<'/v1/streams'>['streams'][number];
+export type Stream = Get<'/v1/streams/{stream}'>;
+export type Filter = Get<'/v1/streams/{stream}/channels/{name}'>['filter'];
+export type StoredEvent = Get<'/v1/streams/{stream}/events/{id}'>;
+export type TracedEvent = Get<'/v1/streams/{stream}/events/{id}/trace'>['events'][number];
+export type NamespaceChild = Get<'/v1/streams/{stream}/namespaces/children'>['children'][number];
+export type Group = Get<'/v1/streams/{stream}/groups/{name}'>;
+export type Webhook = Get<'/v1/streams/{stream}/webhooks/{name}'>;
+export type Attempt = Get<'/v1/streams/{stream}/webhooks/{name}/deliveries'>['deliveries'][number];
+export type ReadQuery = NonNullable<paths['/v1/streams/{stream}/events']['get']['parameters']['query']>;
+
+/** Identifies a consumer group, a webhook or a channel. */
+export interface Named {
+  readonly stream: string;
+  readonly name: string;
+}

@@ -1,0 +1,73 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import { curl } from '../api/curl.js';
+import type { StoredEvent } from '../api/types.js';
+import { useQuery } from '../state/query.js';
+import { navigate, useRoute, withQuery } from '../state/route.js';
+import { CopyButton } from '../ui/copy.js';
+import { Dialog } from '../ui/dialog.js';
+import { Loaded } from '../ui/feedback.js';
+import { shortId } from '../ui/format.js';
+import { Card, Facts } from '../ui/layout.js';
+import { CausationTree } from './causation-tree.js';
+import { EventLink, TypeBadge } from './event-table.js';
+import { Payload } from './payload.js';
+
+/** Shows the event named by the `event` parameter, on any page of a stream. */
+export function EventDrawer(): VNode | null {
+  const { segments, query } = useRoute();
+  const [, stream] = segments;
+  const id = query.get('event');
+  if (stream === undefined || id === null || !/^\d/.test(id)) return null;
+  return (
+    <Dialog title={`Event ${shortId(id)}`} isDrawer onClose={() => navigate(withQuery({ event: '', view: '' }))}>
+      <EventDetail key={id} path={{ stream, id }} />
+    </Dialog>
+  );
+}
+
+function EventDetail({ path }: { path: { stream: string; id: string } }): VNode {
+  const query = useQuery([path], (signal) =>
+    dataOf(api.GET('/v1/streams/{stream}/events/{id}', { params: { path }, signal })),
+  );
+  return (
+    <Loaded query={query}>
+      {(event) => (
+        <>
+          <Summary stream={path.stream} event={event} />
+          <Payload event={event} />
+          {event.metadata && (
+            <Card title="Metadata">
+              <Facts facts={event.metadata} />
+            </Card>
+          )}
+          <CausationTree stream={path.stream} id={event.id} />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNode {
+  const actions = (
+    <>
+      <CopyButton label="Copy link" text={() => location.href} />
+      <CopyButton label="Copy as curl" text={() => curl(`/v1/streams/${stream}/events/${shortId(event.id)}`)} />
+    </>
+  );
+  return (
+    <Card title="Details" actions={actions}>
+      <Facts
+        facts={{
+          Namespace: <code>{event.namespace}</code>,
+          Type: event.type && <TypeBadge type={event.type} />,
+          Appended: event.timestamp,
+          'Deliver at': event.deliverAt,
+          Id: <code>{event.id}</code>,
+          Parent: event.parentId && <EventLink id={event.parentId} />,
+          'Content type': event.contentType,
+        }}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,49 @@
+import type { VNode } from 'preact';
+import { withQuery } from '../state/route.js';
+import { shortId } from '../ui/format.js';
+import { Time } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import type { EventRow } from './event-row.js';
+
+export const CONTENT_COLUMNS: readonly Column<EventRow>[] = [
+  { title: 'Namespace', cell: ({ namespace }) => <span class="clip">{namespace}</span> },
+  { title: 'Type', cell: ({ type }) => type && <TypeBadge type={type} /> },
+  { title: 'Data', class: 'fill', cell: ({ preview }) => <span class="clip mono muted">{preview}</span> },
+];
+
+const COLUMNS: readonly Column<EventRow>[] = [
+  { title: 'Id', cell: ({ id }) => (id === undefined ? 'Non-durable' : <EventLink id={id} />) },
+  { title: 'Time', class: 'muted', cell: ({ timestamp }) => <Time value={timestamp} /> },
+  ...CONTENT_COLUMNS,
+];
+
+export function EventTable({ rows, empty }: { rows: readonly EventRow[]; empty: VNode }): VNode {
+  return <Table class="events" columns={COLUMNS} rows={rows} rowKey={({ id }) => id} empty={empty} />;
+}
+
+/** Opens an event of the current stream in the drawer. */
+export function EventLink({ id }: { id: string }): VNode {
+  return (
+    <a class="mono event-link" href={withQuery({ event: shortId(id), view: '' })}>
+      {shortId(id)}
+    </a>
+  );
+}
+
+const HUES = [255, 160, 305, 75, 205, 350, 125, 45];
+const COLORED_TYPES = 64;
+const seenTypes: string[] = [];
+
+/** Colors are assigned in order of appearance, so the first eight types all differ. */
+function hueOf(type: string): number | undefined {
+  if (!seenTypes.includes(type) && seenTypes.length < COLORED_TYPES) seenTypes.push(type);
+  return HUES.at(seenTypes.indexOf(type) % HUES.length);
+}
+
+export function TypeBadge({ type }: { type: string }): VNode {
+  return (
+    <span class="badge type clip" style={{ '--hue': String(hueOf(type)) }}>
+      {type}
+    </span>
+  );
+}

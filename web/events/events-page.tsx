@@ -1,0 +1,51 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { navigate, useRoute, withQuery } from '../state/route.js';
+import { Segments } from '../ui/button.js';
+import { Empty } from '../ui/feedback.js';
+import { Page } from '../ui/layout.js';
+import { FilterBar } from './filter-bar.js';
+import { LiveEvents } from './live-events.js';
+import { NamespaceTree } from './namespace-tree.js';
+import { ProduceButton } from './produce-button.js';
+import { filterIn, NEWEST } from './read.js';
+import { StoredEvents } from './stored-events.js';
+
+export function EventsPage({ stream }: { stream: string }): VNode {
+  const rights = useRights();
+  const mayRead = rights.some('read', stream);
+  const { query } = useRoute();
+  const filter = filterIn(query);
+  const isLive = query.has('live');
+  const List = isLive ? LiveEvents : StoredEvents;
+  const setMode = (mode: string): void =>
+    navigate(withQuery(mode === 'Browse' ? { live: '' } : { ...NEWEST, until: '', live: 'true' }));
+  const actions = (
+    <>
+      {mayRead && (
+        <Segments
+          label="Mode"
+          options={['Browse', 'Live tail']}
+          value={isLive ? 'Live tail' : 'Browse'}
+          onChange={setMode}
+        />
+      )}
+      {rights.some('append', stream) && <ProduceButton stream={stream} />}
+    </>
+  );
+  return (
+    <Page title="Events" subtitle={`Stream ${stream}`} actions={actions}>
+      {mayRead ? (
+        <>
+          <FilterBar isLive={isLive} />
+          <div class="explorer">
+            <NamespaceTree stream={stream} />
+            <List key={JSON.stringify(filter)} stream={stream} filter={filter} />
+          </div>
+        </>
+      ) : (
+        <Empty icon="lock" title="You do not have permission to read this stream" />
+      )}
+    </Page>
+  );
+}

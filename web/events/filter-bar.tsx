@@ -1,0 +1,56 @@
+import type { VNode } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { href, navigate, useRoute, withQuery } from '../state/route.js';
+import { Button } from '../ui/button.js';
+import { TextField } from '../ui/fields.js';
+import { Values } from '../ui/form.js';
+import { filterIn, isFiltered, NEWEST } from './read.js';
+
+const FIELDS = [
+  { name: 'glob', label: 'Namespace glob', placeholder: '/orders/**' },
+  { name: 'exclude', label: 'Exclude' },
+  { name: 'type', label: 'Type', placeholder: 'Any' },
+  { name: 'where', label: 'Field condition', placeholder: 'data.total >= 100' },
+  { name: 'since', label: 'Since', placeholder: '15m or a date' },
+  { name: 'until', label: 'Until', placeholder: 'Now' },
+];
+
+export function FilterBar({ isLive }: { isLive: boolean }): VNode {
+  const { segments, query } = useRoute();
+  const filter = filterIn(query);
+  const fields = FIELDS.filter(({ name }) => (name === 'exclude' ? query.has(name) : name !== 'until' || !isLive));
+  const form = useRef<HTMLFormElement>(null);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the fields follow the URL whenever its filter changes
+  useLayoutEffect(() => form.current?.reset(), [JSON.stringify(filter)]);
+  return (
+    <form
+      ref={form}
+      class="card filters"
+      aria-label="Filter"
+      onSubmit={(event) => {
+        event.preventDefault();
+        const values = new Values(event.currentTarget);
+        navigate(withQuery({ ...NEWEST, ...Object.fromEntries(fields.map(({ name }) => [name, values.all(name)])) }));
+      }}
+    >
+      {fields.flatMap((field) =>
+        // A URL can repeat a parameter. Each value gets an input.
+        (query.has(field.name) ? query.getAll(field.name) : ['']).map((value, index) => (
+          <TextField key={`${field.name}-${index}`} {...field} defaultValue={value} />
+        )),
+      )}
+      <div class="actions">
+        <button type="submit" class="button">
+          Apply
+        </button>
+        {isFiltered(filter) && (
+          <Button
+            label="Clear"
+            variant="quiet"
+            onClick={() => navigate(href(segments, { live: isLive ? 'true' : '' }))}
+          />
+        )}
+      </div>
+    </form>
+  );
+}

@@ -1,0 +1,19 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { curl } from '../api/curl.js';
+import { Snippet } from '../ui/copy.js';
+import { Empty } from '../ui/feedback.js';
+
+export function FirstEvent({ stream }: { stream: string }): VNode {
+  const mayAppend = useRights().all('append', stream);
+  return (
+    <Empty icon="streams" title="No events yet">
+      {mayAppend && (
+        <>
+          Run this in a terminal to produce the first one.
+          <Snippet text={curl(`/v1/streams/${stream}/events`, { body: { namespace: '/hello', data: 'ahoy' } })} />
+        </>
+      )}
+    </Empty>
+  );
+}

@@ -1,0 +1,62 @@
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { curl } from '../api/curl.js';
+import type { ReadQuery } from '../api/types.js';
+import { pageVisible } from '../state/query.js';
+import { useStore } from '../state/store.js';
+import { Button } from '../ui/button.js';
+import { CopyButton } from '../ui/copy.js';
+import { Banner, Empty } from '../ui/feedback.js';
+import { plural } from '../ui/format.js';
+import { Card, Status } from '../ui/layout.js';
+import { EventTable } from './event-table.js';
+import { PAGE_SIZE } from './read.js';
+import { Tail } from './tail.js';
+
+const STATUSES = {
+  connecting: { tone: 'neutral', label: 'Connecting' },
+  live: { tone: 'good', label: 'Live' },
+  reconnecting: { tone: 'warning', label: 'Reconnecting' },
+  paused: { tone: 'neutral', label: 'Paused' },
+} as const;
+
+/** Give this component a key that changes with its properties. */
+export function LiveEvents({ stream, filter }: { stream: string; filter: ReadQuery }): VNode {
+  const [tail] = useState(() => new Tail(stream, filter));
+  const [isPaused, setPaused] = useState(false);
+  // Browsers allow six connections to a host, so a hidden tab releases its own.
+  const isActive = useStore(pageVisible) && !isPaused;
+  useEffect(() => (isActive ? tail.follow() : undefined), [tail, isActive]);
+  const { rows, skipped, hasGap, connection } = useStore(tail.state);
+  if (connection instanceof Error) return <Banner tone="bad">{connection.message}</Banner>;
+  const query = { ...filter, last: PAGE_SIZE };
+  const actions = (
+    <>
+      <span role="status">
+        <Status {...STATUSES[isPaused ? 'paused' : connection]} />
+      </span>
+      <Button
+        label={isPaused ? 'Resume' : 'Pause'}
+        icon={isPaused ? 'play' : 'pause'}
+        onClick={() => setPaused(!isPaused)}
+      />
+      <CopyButton label="Copy as curl" text={() => curl(`/v1/streams/${stream}/events`, { query, follow: true })} />
+    </>
+  );
+  const count = skipped === 0 ? 'some events' : `${hasGap ? 'at least ' : ''}${plural(skipped, 'event')}`;
+  return (
+    <Card title="Latest events" actions={actions}>
+      {(skipped > 0 || hasGap) && (
+        <p class="banner info">Skipped {count} to keep up. Narrow the filter, or switch to Browse.</p>
+      )}
+      <EventTable
+        rows={rows}
+        empty={
+          <Empty icon="overview" title="Waiting for events">
+            New events appear here as they are committed.
+          </Empty>
+        }
+      />
+    </Card>
+  );
+}

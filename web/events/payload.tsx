@@ -1,0 +1,118 @@
+import type { VNode } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import type { StoredEvent } from '../api/types.js';
+import { navigate, useRoute, withQuery } from '../state/route.js';
+import { Button, Segments } from '../ui/button.js';
+import { CopyButton } from '../ui/copy.js';
+import { Empty } from '../ui/feedback.js';
+import { formatBytes, shortId } from '../ui/format.js';
+import { Card } from '../ui/layout.js';
+import { formatHex, formatJson, isJson, paginate, type Token } from './payload-format.js';
+
+/** Laying out a megabyte of text at once would freeze the page. */
+const PART_LENGTH = 16_000;
+
+type View = 'JSON' | 'Text' | 'Hex';
+
+interface Content {
+  readonly bytes: Uint8Array<ArrayBuffer>;
+  readonly text: string;
+  /** The most suitable view comes first. */
+  readonly views: readonly [View, ...View[]];
+}
+
+function decode({ data = '', dataBase64 }: StoredEvent): Content {
+  if (dataBase64 === undefined)
+    return {
+      bytes: new TextEncoder().encode(data),
+      text: data,
+      views: isJson(data) ? ['JSON', 'Text', 'Hex'] : ['Text', 'Hex'],
+    };
+  const binary = atob(dataBase64);
+  const bytes = new Uint8Array(binary.length).map((_, index) => binary.charCodeAt(index));
+  return { bytes, text: new TextDecoder().decode(bytes), views: ['Hex', 'Text'] };
+}
+
+function download(bytes: Content['bytes'], name: string): void {
+  const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 10_000);
+}
+
+export function Payload({ event }: { event: StoredEvent }): VNode {
+  const content = useMemo(() => decode(event), [event]);
+  const { bytes, views } = content;
+  const requested = useRoute().query.get('view');
+  const view = views.find((each) => each.toLowerCase() === requested) ?? views[0];
+  if (bytes.length === 0)
+    return (
+      <Card title="Data">
+        <Empty title="This event has no data" />
+      </Card>
+    );
+  const actions = (
+    <>
+      <Segments
+        label="View"
+        options={views}
+        value={view}
+        onChange={(next) => navigate(withQuery({ view: next.toLowerCase() }), { replace: true })}
+      />
+      <CopyButton label="Copy data" variant="icon-only" text={() => event.dataBase64 ?? content.text} />
+      <Button
+        label="Download"
+        icon="download"
+        variant="icon-only"
+        onClick={() => download(bytes, `event-${shortId(event.id)}.bin`)}
+      />
+    </>
+  );
+  return (
+    <Card title={`Data · ${formatBytes(bytes.length)}`} actions={actions}>
+      <Parts key={view} content={content} view={view} />
+    </Card>
+  );
+}
+
+function partOf({ bytes, text }: Content, view: View, index: number): { tokens: readonly Token[]; hasMore: boolean } {
+  const parts = paginate(
+    view === 'Hex' ? formatHex(bytes) : view === 'JSON' ? formatJson(text) : [{ text }],
+    PART_LENGTH,
+  );
+  for (let skipped = 0; skipped < index; skipped++) parts.next();
+  return { tokens: parts.next().value ?? [], hasMore: !parts.next().done };
+}
+
+function Parts({ content, view }: { content: Content; view: View }): VNode {
+  const [index, setIndex] = useState(0);
+  const { spans, hasMore } = useMemo(() => {
+    const part = partOf(content, view, index);
+    return {
+      ...part,
+      spans: part.tokens.map(({ text, kind }, at) =>
+        kind ? (
+          <span key={at} class={kind}>
+            {text}
+          </span>
+        ) : (
+          text
+        ),
+      ),
+    };
+  }, [content, view, index]);
+  return (
+    <>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be reachable by keyboard */}
+      <pre key={index} class={`code payload ${view.toLowerCase()}`} tabIndex={0}>
+        {spans}
+      </pre>
+      {(hasMore || index > 0) && (
+        <div class="pager">
+          <span class="muted">Part {index + 1}</span>
+          <Button label="Previous part" disabled={index === 0} onClick={() => setIndex(index - 1)} />
+          <Button label="Next part" disabled={!hasMore} onClick={() => setIndex(index + 1)} />
+        </div>
+      )}
+    </>
+  );
+}

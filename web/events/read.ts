@@ -1,0 +1,70 @@
+import { api, dataOf } from '../api/client.js';
+import type { ReadQuery } from '../api/types.js';
+import { type EventRow, rowOf } from './event-row.js';
+
+export const PAGE_SIZE = 50;
+
+/** The console's URL uses the API's names for filter parameters. */
+export function filterIn(query: URLSearchParams): ReadQuery {
+  return {
+    glob: query.getAll('glob'),
+    exclude: query.getAll('exclude'),
+    type: query.getAll('type'),
+    where: query.getAll('where'),
+    ignoreCase: query.has('ignoreCase') || undefined,
+    since: query.get('since') ?? undefined,
+    until: query.get('until') ?? undefined,
+  };
+}
+
+export function isFiltered(filter: ReadQuery): boolean {
+  return Object.values(filter).flat().some(Boolean);
+}
+
+/** Query changes that return to the newest page. */
+export const NEWEST = { before: '', after: '' };
+/** The value of `after` for the oldest page. */
+export const START = 'start';
+
+export function positionIn(query: URLSearchParams): ReadQuery {
+  const after = query.get('after');
+  if (after === null) return { backwards: true, endBefore: query.get('before') ?? undefined };
+  return after === START ? {} : { startAfter: after };
+}
+
+/** Yields the response as it arrives, so that large events are never in memory all at once. */
+export async function* readText(
+  stream: string,
+  query: ReadQuery,
+  accept: string,
+  signal: AbortSignal,
+): AsyncGenerator<string> {
+  const params = { path: { stream }, query };
+  const body = await dataOf(
+    api.GET('/v1/streams/{stream}/events', { params, headers: { accept }, parseAs: 'stream', signal }),
+  );
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) yield chunk.value;
+}
+
+export interface EventPage {
+  /** Newest first. */
+  readonly rows: readonly EventRow[];
+  readonly hasNewer: boolean;
+  readonly hasOlder: boolean;
+}
+
+export async function readPage(stream: string, query: ReadQuery, signal: AbortSignal): Promise<EventPage> {
+  const rows: EventRow[] = [];
+  let partial = '';
+  for await (const text of readText(stream, { ...query, limit: PAGE_SIZE + 1 }, 'application/x-ndjson', signal)) {
+    const lines = text.split('\n');
+    lines[0] = partial + lines[0];
+    partial = lines.pop() ?? '';
+    for (const line of lines) rows.push(rowOf(JSON.parse(line)));
+  }
+  const hasMore = rows.splice(PAGE_SIZE).length > 0;
+  return query.backwards
+    ? { rows, hasOlder: hasMore, hasNewer: query.endBefore !== undefined }
+    : { rows: rows.reverse(), hasNewer: hasMore, hasOlder: query.startAfter !== undefined };
+}

@@ -1,0 +1,103 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import { SLOW_POLL_MS, useQuery } from '../state/query.js';
+import { useRoute, withQuery } from '../state/route.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { formatDuration, plural, shortId } from '../ui/format.js';
+import { Card, Page, Time } from '../ui/layout.js';
+import { type Column, Pager, Table } from '../ui/table.js';
+import { type EventRow, rowOf } from './event-row.js';
+import { CONTENT_COLUMNS, EventLink } from './event-table.js';
+import { ProduceButton } from './produce-button.js';
+
+const SCHEDULED = '/v1/streams/{stream}/scheduled';
+const PAGE_SIZE = 25;
+
+type Row = EventRow & { readonly id: string; readonly deliverAt: string };
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: 'Due', class: 'lead', cell: ({ deliverAt }) => <Due time={deliverAt} /> },
+  { title: 'Id', cell: ({ id }) => <EventLink id={id} /> },
+  ...CONTENT_COLUMNS,
+];
+
+async function loadPage(stream: string, after: string | undefined, signal: AbortSignal) {
+  const params = { path: { stream }, query: { after, limit: PAGE_SIZE } };
+  const { events, next, total } = await dataOf(api.GET(SCHEDULED, { params, signal }));
+  const rows = events.map(
+    (event): Row => ({ ...rowOf(event), id: event.id, deliverAt: event.deliverAt ?? event.timestamp }),
+  );
+  return { rows, total, nextAfter: new URLSearchParams(next?.split('?')[1]).get('after') ?? undefined };
+}
+
+export function ScheduledPage({ stream }: { stream: string }): VNode {
+  const rights = useRights();
+  const mayAppend = rights.some('append', stream);
+  const after = useRoute().query.get('after') ?? undefined;
+  const query = useQuery([stream, after], (signal) => loadPage(stream, after, signal), SLOW_POLL_MS);
+  const total = query.data?.total;
+  const actions: Column<Row> = {
+    title: 'Actions',
+    class: 'row-actions',
+    cell: ({ id }) => <CancelButton path={{ stream, id }} />,
+  };
+  const empty = (
+    <Empty icon="clock" title="No scheduled events">
+      An event with a delay reaches consumer groups and webhooks only when it is due.
+    </Empty>
+  );
+  return (
+    <Page
+      title="Scheduled events"
+      subtitle={`Stream ${stream}`}
+      actions={mayAppend && <ProduceButton stream={stream} />}
+    >
+      <Card title={total ? plural(total, 'pending event') : 'Pending events'}>
+        <Loaded query={query}>
+          {({ rows, nextAfter }) => (
+            <>
+              <Table
+                columns={[...COLUMNS, (mayAppend || rights.some('manage', stream)) && actions]}
+                rows={rows}
+                rowKey={({ id }) => id}
+                empty={after || nextAfter ? <Empty title="No events on this page" /> : empty}
+              />
+              <Pager
+                targets={{
+                  First: after && withQuery({ after: '' }),
+                  Next: nextAfter && withQuery({ after: nextAfter }),
+                }}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function Due({ time }: { time: string }): VNode {
+  const leftMs = Date.parse(time) - Date.now();
+  return (
+    <>
+      <strong>{leftMs > 0 ? `In ${formatDuration(leftMs)}` : 'Now'}</strong>
+      <small>
+        <Time value={time} />
+      </small>
+    </>
+  );
+}
+
+function CancelButton({ path }: { path: { stream: string; id: string } }): VNode {
+  const cancel = async (): Promise<string> => {
+    await api.DELETE(`${SCHEDULED}/{id}`, { params: { path } });
+    return `Cancelled the delivery of event ${shortId(path.id)}`;
+  };
+  return (
+    <FormButton label="Cancel delivery" variant="danger" run={cancel} footer={false}>
+      <p>Event {shortId(path.id)} stays in the stream, but consumer groups and webhooks will never receive it.</p>
+    </FormButton>
+  );
+}

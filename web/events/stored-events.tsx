@@ -1,0 +1,71 @@
+import type { VNode } from 'preact';
+import { useRef } from 'preact/hooks';
+import { curl } from '../api/curl.js';
+import type { ReadQuery } from '../api/types.js';
+import { POLL_MS, refresh, useQuery } from '../state/query.js';
+import { useRoute, withQuery } from '../state/route.js';
+import { Button } from '../ui/button.js';
+import { CopyButton } from '../ui/copy.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { shortId } from '../ui/format.js';
+import { Card } from '../ui/layout.js';
+import { Pager } from '../ui/table.js';
+import { EventTable } from './event-table.js';
+import { FirstEvent } from './first-event.js';
+import { type EventPage, isFiltered, NEWEST, PAGE_SIZE, positionIn, readPage, START } from './read.js';
+
+export function StoredEvents({ stream, filter }: { stream: string; filter: ReadQuery }): VNode {
+  const query = { ...filter, ...positionIn(useRoute().query), limit: PAGE_SIZE };
+  const isEverything = !isFiltered(filter) && !query.startAfter && !query.endBefore;
+  const { data, error } = useQuery([stream, query], (signal) => readPage(stream, query, signal));
+  // The previous page stays while the next one loads, so that the pager keeps the focus.
+  const shown = useRef<EventPage | undefined>(undefined);
+  if (data || error) shown.current = data;
+  const actions = (
+    <>
+      <Button label="Refresh" icon="replay" onClick={refresh} />
+      <CopyButton label="Copy as curl" text={() => curl(`/v1/streams/${stream}/events`, { query })} />
+    </>
+  );
+  const empty = isEverything ? (
+    <EmptyStream stream={stream} />
+  ) : (
+    <Empty icon="events" title="No matching events">
+      Try a wider filter or time range.
+    </Empty>
+  );
+  return (
+    <Card title="Stored events" actions={actions}>
+      <Loaded query={{ data: shown.current, error }}>
+        {(page) => (
+          <div aria-busy={data === undefined}>
+            <EventTable rows={page.rows} empty={empty} />
+            <Pager targets={targetsOf(page)} />
+          </div>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** Refreshes the page when the first event arrives. */
+function EmptyStream({ stream }: { stream: string }): VNode {
+  const check = async (signal: AbortSignal, found?: boolean): Promise<boolean> => {
+    if (found || (await readPage(stream, {}, signal)).rows.length === 0) return found ?? false;
+    // Deferred, so that this result is recorded before the queries restart.
+    setTimeout(refresh);
+    return true;
+  };
+  useQuery([stream], check, POLL_MS);
+  return <FirstEvent stream={stream} />;
+}
+
+function targetsOf({ rows, hasNewer, hasOlder }: EventPage): Record<string, string | false | undefined> {
+  const [newest, oldest] = [rows[0]?.id, rows.at(-1)?.id];
+  return {
+    Newest: (hasNewer || (hasOlder && !newest)) && withQuery(NEWEST),
+    Newer: hasNewer && newest && withQuery({ ...NEWEST, after: shortId(newest) }),
+    Older: hasOlder && oldest && withQuery({ ...NEWEST, before: shortId(oldest) }),
+    Oldest: hasOlder && withQuery({ ...NEWEST, after: START }),
+  };
+}

@@ -1,0 +1,128 @@
+import { createParser, type EventSourceMessage } from 'eventsource-parser';
+import { type ApiError, toApiError } from '../api/error.js';
+import type { ReadQuery } from '../api/types.js';
+import { Store } from '../state/store.js';
+import { type EventRow, rowOf } from './event-row.js';
+import { PAGE_SIZE, readText } from './read.js';
+
+const TAIL_ROWS = 100;
+const RENDER_MS = 250;
+const RETRY_MS = 1000;
+/** The server sends a heartbeat every 15 seconds. */
+const SILENCE_MS = 40_000;
+/** Above this rate, the tail samples the end of the stream instead of falling behind. */
+const CHARACTERS_PER_SECOND = 8_000_000;
+
+export interface TailState {
+  /** Newest first. */
+  readonly rows: readonly EventRow[];
+  /** Events that were received but never shown. */
+  readonly skipped: number;
+  /** An unknown number of events was not even received. */
+  readonly hasGap: boolean;
+  readonly connection: 'connecting' | 'live' | 'reconnecting' | ApiError;
+}
+
+/** Follows a stream with bounded memory. It uses `fetch`, because `EventSource` cannot send a token in a header. */
+export class Tail {
+  readonly state = new Store<TailState>({ rows: [], skipped: 0, hasGap: false, connection: 'connecting' });
+  private readonly stream: string;
+  private readonly filter: ReadQuery;
+  private start: ReadQuery = { last: PAGE_SIZE };
+  private lastId = '';
+  private pending: EventRow[] = [];
+  private received = 0;
+  private skipped = 0;
+
+  constructor(stream: string, filter: ReadQuery) {
+    this.stream = stream;
+    this.filter = filter;
+  }
+
+  /** Starts, or resumes after the last event. Returns a function that stops. */
+  follow(): () => void {
+    const controller = new AbortController();
+    const timer = setInterval(() => this.flush(), RENDER_MS);
+    void this.run(controller.signal);
+    return () => {
+      controller.abort();
+      clearInterval(timer);
+    };
+  }
+
+  private async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const error = await this.read(signal).then(() => undefined, toApiError);
+      if (signal.aborted) return;
+      if (error?.code === 'POSITION_REMOVED' || error?.code === 'POSITION_MISMATCH') {
+        // Retention overtook the tail, or the stream was recreated and its ids start again.
+        this.lastId = '';
+        this.pending = [];
+        this.update({ rows: [] });
+        this.jumpToEnd(PAGE_SIZE);
+      } else if (error !== undefined) {
+        this.update({ connection: error.isTransient ? 'reconnecting' : error });
+        if (!error.isTransient) return;
+      }
+      await new Promise((resolve) => setTimeout(resolve, Math.max(RETRY_MS, error?.retryAfterMs ?? 0)));
+    }
+  }
+
+  private async read(stopped: AbortSignal): Promise<void> {
+    const connection = new AbortController();
+    const signal = AbortSignal.any([stopped, connection.signal]);
+    const parser = createParser({ onEvent: (message) => this.receive(message) });
+    const watch = (): number => setTimeout(() => connection.abort(), SILENCE_MS);
+    let watchdog = watch();
+    let second = { endMs: 0, characters: 0 };
+    // The events that were requested with `last` are exempt, or large ones could make the tail jump forever.
+    const exemptUntil = this.received + (this.start.last ?? 0);
+    try {
+      for await (const text of readText(this.stream, { ...this.filter, ...this.start }, 'text/event-stream', signal)) {
+        if (stopped.aborted) return;
+        clearTimeout(watchdog);
+        watchdog = watch();
+        if (this.state.value.connection !== 'live') this.update({ connection: 'live' });
+        if (performance.now() > second.endMs) second = { endMs: performance.now() + 1000, characters: 0 };
+        if (this.received >= exemptUntil) second.characters += text.length;
+        parser.feed(text);
+        if (second.characters > CHARACTERS_PER_SECOND) return this.jumpToEnd(1);
+      }
+    } finally {
+      clearTimeout(watchdog);
+      connection.abort();
+    }
+  }
+
+  private jumpToEnd(last: number): void {
+    this.start = { last };
+    this.update({ hasGap: true });
+  }
+
+  private receive({ event = 'message', data }: EventSourceMessage): void {
+    if (event === 'dropped') this.skipped += JSON.parse(data).count;
+    if (data === '' || (event !== 'message' && event !== 'non-durable')) return;
+    const row = rowOf(JSON.parse(data));
+    this.received++;
+    if (row.id !== undefined) {
+      this.start = { startAfter: row.id };
+      // A jump can land on an event that is already shown.
+      if (row.id <= this.lastId) return;
+      this.lastId = row.id;
+    }
+    if (this.pending.push(row) <= TAIL_ROWS) return;
+    this.pending.shift();
+    this.skipped++;
+  }
+
+  private flush(): void {
+    if (this.pending.length === 0) return;
+    const rows = [...this.pending.reverse(), ...this.state.value.rows].slice(0, TAIL_ROWS);
+    this.pending = [];
+    this.update({ rows, skipped: this.skipped });
+  }
+
+  private update(changes: Partial<TailState>): void {
+    this.state.set({ ...this.state.value, ...changes });
+  }
+}

@@ -1,0 +1,122 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import type { Group, Named } from '../api/types.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { href, navigate } from '../state/route.js';
+import { FilterSummary } from '../streams/filter.js';
+import { Chart, withPoint } from '../ui/chart.js';
+import { ActionButton, FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import type { Values } from '../ui/form.js';
+import { formatCompact, formatCount, formatDuration } from '../ui/format.js';
+import { Card, Facts, Page } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import { ParkedCard } from './parked-card.js';
+import { GroupStatus, ProgressStats } from './progress.js';
+import { StartFields, startOf } from './start-fields.js';
+
+const GROUP = '/v1/streams/{stream}/groups/{name}';
+
+type Point = Pick<Group, 'lag' | 'backlog'> & { readonly atMs: number };
+
+const SERIES = { Lag: (point: Point) => point.lag, Backlog: (point: Point) => point.backlog };
+
+const CONSUMER_COLUMNS: readonly Column<Group['members'][number]>[] = [
+  { title: 'Address', class: 'lead', cell: ({ address }) => <code>{address}</code> },
+  { title: 'In flight', class: 'number', cell: ({ inFlight }) => formatCount(inFlight) },
+];
+
+export function GroupPage({ path }: { path: Named }): VNode {
+  const mayManage = useRights().some('manage', path.stream);
+  const query = useQuery<{ group: Group; history: readonly Point[] }>(
+    [path],
+    async (signal, previous) => {
+      const group = await dataOf(api.GET(GROUP, { params: { path }, signal }));
+      return {
+        group,
+        history: withPoint(previous?.history, { atMs: Date.now(), lag: group.lag, backlog: group.backlog }),
+      };
+    },
+    POLL_MS,
+  );
+  const current = query.data?.group;
+  return (
+    <Page
+      title={path.name}
+      status={current && <GroupStatus group={current} />}
+      subtitle={`Consumer group of stream ${path.stream}`}
+      actions={mayManage && current && <GroupActions path={path} paused={current.paused} />}
+    >
+      <Loaded query={query}>
+        {({ group, history }) => (
+          <>
+            <ProgressStats progress={group} />
+            <div class="columns wide-left">
+              <Card title="Lag over time" actions={<span class="muted">Backlog counts only matching events</span>}>
+                <Chart label="Lag in events" points={history} series={SERIES} format={formatCompact} />
+              </Card>
+              <Card title="Consumers">
+                <Table
+                  columns={CONSUMER_COLUMNS}
+                  rows={group.members}
+                  empty={<Empty icon="groups" title="No consumer is connected" />}
+                />
+              </Card>
+            </div>
+            <ParkedCard path={path} count={group.parked} />
+            <GroupSettings settings={group.settings} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function GroupSettings({ settings }: Pick<Group, 'settings'>): VNode {
+  return (
+    <Card title="Settings">
+      <Facts
+        facts={{
+          Filter: <FilterSummary filter={settings.filter} />,
+          Order: settings.order,
+          'Ack timeout': formatDuration(settings.ackTimeoutMs),
+          'Maximum attempts': formatCount(settings.maxDeliveries),
+          Backoff: `${formatDuration(settings.backoffMs)} to ${formatDuration(settings.backoffMaxMs)}`,
+        }}
+      />
+    </Card>
+  );
+}
+
+function GroupActions({ path, paused }: { path: Named; paused: boolean }): VNode {
+  const params = { path };
+  const toggle = async (): Promise<string> => {
+    await api.POST(paused ? `${GROUP}/resume` : `${GROUP}/pause`, { params });
+    return `${paused ? 'Resumed' : 'Paused'} ${path.name}`;
+  };
+  const reset = async (values: Values): Promise<string> => {
+    await api.POST(`${GROUP}/reset`, { params, body: startOf(values) });
+    return `Reset ${path.name}`;
+  };
+  const remove = async (): Promise<string> => {
+    await api.DELETE(GROUP, { params });
+    navigate(href(['streams', path.stream, 'groups']));
+    return `Deleted consumer group ${path.name}`;
+  };
+  return (
+    <>
+      <ActionButton label={paused ? 'Resume' : 'Pause'} icon={paused ? 'play' : 'pause'} run={toggle} />
+      <FormButton label="Reset" title={`Reset ${path.name}`} icon="replay" run={reset}>
+        <p>Events after the new position are delivered again. Unprocessed events before it are skipped.</p>
+        <StartFields />
+      </FormButton>
+      <FormButton label="Delete" title={`Delete ${path.name}`} variant="danger" run={remove}>
+        <p>
+          This permanently deletes the group, its position and any webhook of the same name. Its events stay in the
+          stream.
+        </p>
+      </FormButton>
+    </>
+  );
+}

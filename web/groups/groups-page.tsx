@@ -1,0 +1,77 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf, listAll } from '../api/client.js';
+import type { Group } from '../api/types.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { href } from '../state/route.js';
+import { FilterFields, FilterSummary, filterOf } from '../streams/filter.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { NumberField, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Page } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import { GroupStatus, PROGRESS_COLUMNS } from './progress.js';
+import { StartFields, startOf } from './start-fields.js';
+
+const GROUPS = '/v1/streams/{stream}/groups';
+
+export function GroupsPage({ stream }: { stream: string }): VNode {
+  const path = { stream };
+  const mayCreate = useRights().some('consume', stream);
+  const groups = useQuery(
+    [stream],
+    (signal) => listAll(async (query) => (await dataOf(api.GET(GROUPS, { params: { path, query }, signal }))).groups),
+    POLL_MS,
+  );
+  const columns: Column<Group>[] = [
+    {
+      title: 'Name',
+      class: 'lead',
+      cell: ({ name }) => <a href={href(['streams', stream, 'groups', name])}>{name}</a>,
+    },
+    { title: 'Status', cell: (group) => <GroupStatus group={group} /> },
+    { title: 'Filter', cell: ({ settings }) => <FilterSummary filter={settings.filter} /> },
+    { title: 'Consumers', class: 'number', cell: ({ members }) => members.length },
+    ...PROGRESS_COLUMNS,
+  ];
+  const empty = (
+    <Empty icon="groups" title="No consumer groups">
+      A consumer group divides events among workers, retries failures and remembers its position.
+    </Empty>
+  );
+  return (
+    <Page title="Consumer groups" subtitle={`Stream ${stream}`} actions={mayCreate && <CreateGroup stream={stream} />}>
+      <div class="card">
+        <Loaded query={groups}>
+          {(rows) => <Table columns={columns} rows={rows} rowKey={({ name }) => name} empty={empty} />}
+        </Loaded>
+      </div>
+    </Page>
+  );
+}
+
+function CreateGroup({ stream }: { stream: string }): VNode {
+  const create = async (values: Values): Promise<string> => {
+    const name = values.text('name');
+    await api.POST(GROUPS, {
+      params: { path: { stream } },
+      body: {
+        name,
+        settings: { filter: filterOf(values), maxDeliveries: values.number('maxDeliveries') },
+        ...startOf(values),
+      },
+    });
+    return `Created consumer group ${name}`;
+  };
+  return (
+    <FormButton label="Create group" submit="Create" icon="plus" variant="primary" run={create}>
+      <div class="field-row">
+        <TextField label="Name" name="name" required placeholder="billing" />
+        <NumberField label="Maximum attempts" name="maxDeliveries" placeholder="Default" />
+      </div>
+      <FilterFields />
+      <StartFields />
+    </FormButton>
+  );
+}

@@ -1,0 +1,130 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import type { Named } from '../api/types.js';
+import { EventLink } from '../events/event-table.js';
+import { useQuery } from '../state/query.js';
+import { useRoute, withQuery } from '../state/route.js';
+import { ActionButton, FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { plural, shortId } from '../ui/format.js';
+import { Card, Time } from '../ui/layout.js';
+import { type Column, Pager, Table } from '../ui/table.js';
+
+const PARKED = '/v1/streams/{stream}/groups/{name}/parked';
+const PAGE_SIZE = 25;
+
+async function loadPage(path: Named, after: string | undefined, signal: AbortSignal) {
+  const { parked } = await dataOf(
+    api.GET(PARKED, { params: { path, query: { after, limit: PAGE_SIZE + 1 } }, signal }),
+  );
+  const rows = parked.slice(0, PAGE_SIZE).map(({ event: { id, namespace }, ...rest }) => ({ id, namespace, ...rest }));
+  return { rows, nextAfter: parked.length > PAGE_SIZE ? rows.at(-1)?.copyId : undefined };
+}
+
+type ParkedPage = Awaited<ReturnType<typeof loadPage>>;
+type Row = ParkedPage['rows'][number];
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: 'Event', cell: ({ id }) => <EventLink id={id} /> },
+  {
+    title: 'Namespace',
+    cell: ({ namespace }) => (
+      <span class="clip" title={namespace}>
+        {namespace}
+      </span>
+    ),
+  },
+  { title: 'Error', class: 'fill', cell: ({ reason }) => <span class="error-text">{reason}</span> },
+  { title: 'Attempts', class: 'number', cell: ({ attempts }) => attempts },
+  { title: 'Parked', class: 'muted', cell: ({ parked }) => <Time value={parked} /> },
+  // The copy keeps the data after retention has deleted the original.
+  { title: 'Copy', cell: ({ copyId }) => <EventLink id={copyId} /> },
+];
+
+export function ParkedCard({ path, count }: { path: Named; count: number }): VNode {
+  const mayManage = useRights().some('manage', path.stream);
+  const after = useRoute().query.get('parkedAfter') ?? undefined;
+  // The response contains whole events, so it is reloaded when the count changes instead of being polled.
+  const query = useQuery([path, after], (signal) => loadPage(path, after, signal), undefined, count);
+  const [checked, setChecked] = useState<readonly string[]>([]);
+  const shown = query.data?.rows.map(({ copyId }) => copyId) ?? [];
+  const selected = shown.filter((id) => checked.includes(id));
+  const checkbox = (label: string, ids: readonly string[]): VNode => {
+    const isOn = ids.every((id) => selected.includes(id));
+    return (
+      <input
+        type="checkbox"
+        aria-label={label}
+        checked={isOn}
+        onChange={() => setChecked(isOn ? selected.filter((id) => !ids.includes(id)) : [...selected, ...ids])}
+      />
+    );
+  };
+  const selection: Column<Row> = {
+    title: 'Select',
+    class: 'select',
+    header: checkbox('Select this page', shown),
+    cell: ({ id, copyId }) => checkbox(`Select event ${shortId(id)}`, [copyId]),
+  };
+  return (
+    <Card title="Parked events" actions={mayManage && count > 0 && <ParkedActions path={path} selected={selected} />}>
+      <Loaded query={query}>
+        {({ rows, nextAfter }) => (
+          <>
+            <Table
+              columns={[mayManage && selection, ...COLUMNS]}
+              rows={rows}
+              rowKey={({ copyId }) => copyId}
+              empty={
+                <Empty title={after ? 'No more parked events' : 'No parked events'}>
+                  An event is parked when all its attempts have failed.
+                </Empty>
+              }
+            />
+            <Pager
+              targets={{
+                First: after && withQuery({ parkedAfter: '' }),
+                Next: nextAfter && withQuery({ parkedAfter: shortId(nextAfter) }),
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function ParkedActions({ path, selected }: { path: Named; selected: string[] }): VNode {
+  // To the API, no ids means all events. An empty selection must never be sent.
+  const isEmpty = selected.length === 0;
+  const replay = async (copyId?: string[]): Promise<string> => {
+    const { count } = await dataOf(api.POST(`${PARKED}/replay`, { params: { path, query: { copyId } } }));
+    return `Replayed ${plural(count, 'event')}`;
+  };
+  const drop = async (): Promise<string> => {
+    const { count } = await dataOf(api.DELETE(PARKED, { params: { path, query: { copyId: selected } } }));
+    return `Dropped ${plural(count, 'event')}`;
+  };
+  return (
+    <>
+      <ActionButton label="Replay selected" icon="replay" disabled={isEmpty} run={() => replay(selected)} />
+      <FormButton
+        label="Drop selected"
+        submit="Drop"
+        variant="danger"
+        disabled={isEmpty}
+        canSubmit={!isEmpty}
+        run={drop}
+      >
+        <p>
+          {plural(selected.length, 'event')} will not be delivered to {path.name} again.
+        </p>
+      </FormButton>
+      <FormButton label="Replay all" submit="Replay" run={() => replay()}>
+        <p>Every parked event will be delivered to {path.name} again.</p>
+      </FormButton>
+    </>
+  );
+}

@@ -1,0 +1,52 @@
+import type { VNode } from 'preact';
+import type { Group, Webhook } from '../api/types.js';
+import { formatCount, formatDuration, NO_VALUE } from '../ui/format.js';
+import { Badge, Stat, Status } from '../ui/layout.js';
+import type { Column } from '../ui/table.js';
+
+type Progress = Group | Webhook;
+
+/** While the leader is still counting, the backlog is a lower bound. */
+function backlogOf({ backlog, backlogComplete }: Progress): string {
+  return `${formatCount(backlog)}${backlogComplete ? '' : '+'}`;
+}
+
+function oldestOf({ backlog, backlogAgeMs }: Progress): string {
+  return backlog === 0 ? NO_VALUE : formatDuration(backlogAgeMs);
+}
+
+export const PROGRESS_COLUMNS: readonly Column<Progress>[] = [
+  { title: 'Backlog', class: 'number', cell: backlogOf },
+  { title: 'Oldest', class: 'number', cell: oldestOf },
+  { title: 'Acknowledged', class: 'number', cell: ({ acknowledged }) => formatCount(acknowledged) },
+  {
+    title: 'Parked',
+    class: 'number',
+    cell: ({ parked }) => (parked > 0 ? <Badge tone="bad">{formatCount(parked)}</Badge> : 0),
+  },
+];
+
+export function ProgressStats({ progress }: { progress: Progress }): VNode {
+  const { acknowledged, redelivered, parked, skipped } = progress;
+  return (
+    <div class="stats">
+      <Stat
+        label="Backlog"
+        value={backlogOf(progress)}
+        note={progress.backlogComplete ? 'events to process' : 'still counting'}
+      />
+      <Stat label="Oldest" value={oldestOf(progress)} note="unprocessed event" />
+      <Stat label="Acknowledged" value={formatCount(acknowledged)} note={`${formatCount(redelivered)} redelivered`} />
+      <Stat label="Parked" value={formatCount(parked)} note={`${formatCount(skipped)} lost to retention`} />
+    </div>
+  );
+}
+
+export function GroupStatus({ group }: { group: Group }): VNode {
+  if (group.paused) return <Status tone="warning" label="Paused" />;
+  return group.members.length > 0 ? (
+    <Status tone="good" label="Active" />
+  ) : (
+    <Status tone="neutral" label="No consumers" />
+  );
+}

@@ -1,0 +1,66 @@
+import type { VNode } from 'preact';
+import { formatBytes, formatCount, NO_VALUE, plural } from '../ui/format.js';
+import { Card, Status } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import { type ClusterNode, healthOf } from './cluster.js';
+import { Topology } from './topology.js';
+
+const COLUMNS: readonly Column<ClusterNode>[] = [
+  {
+    title: 'Node',
+    class: 'lead',
+    cell: ({ actorId, address, version }) => (
+      <>
+        <strong>Node {actorId}</strong>
+        <small>
+          {address}
+          {version && ` · v${version}`}
+        </small>
+      </>
+    ),
+  },
+  { title: 'Health', cell: (node) => <Status {...healthOf(node)} /> },
+  {
+    title: 'Leads',
+    cell: (node) =>
+      node.reachable ? `${formatCount(node.ledStreams)} of ${plural(node.streams, 'stream')}` : NO_VALUE,
+  },
+  {
+    title: 'Replica lag',
+    cell: ({ activity, leaderlessStreams }) =>
+      activity && leaderlessStreams === 0 ? lagOf(activity.replicaLag) : NO_VALUE,
+  },
+  {
+    title: 'Disk',
+    cell: ({ storedBytes, activity }) =>
+      activity ? <Disk stored={storedBytes} free={activity.diskFreeBytes} /> : NO_VALUE,
+  },
+];
+
+export function lagOf(entries: number): string {
+  return entries === 0 ? 'In sync' : `${formatCount(entries)} ${entries === 1 ? 'entry' : 'entries'}`;
+}
+
+export function NodesCard({ nodes }: { nodes: readonly ClusterNode[] }): VNode {
+  return (
+    <Card title="Nodes">
+      <div class="nodes">
+        <Topology nodes={nodes} />
+        <Table columns={COLUMNS} rows={nodes} />
+      </div>
+    </Card>
+  );
+}
+
+function Disk({ stored, free }: { stored: number; free: number }): VNode {
+  return (
+    <>
+      <div class="meter">
+        <div style={{ width: `${(100 * stored) / (stored + free)}%` }} />
+      </div>
+      <small>
+        {formatBytes(stored)} stored · {formatBytes(free)} free
+      </small>
+    </>
+  );
+}

@@ -1,0 +1,94 @@
+import type { VNode } from 'preact';
+import type { StreamSummary } from '../api/types.js';
+import { FirstEvent } from '../events/first-event.js';
+import type { Query } from '../state/query.js';
+import { useStream } from '../streams/queries.js';
+import { Chart } from '../ui/chart.js';
+import { Loaded } from '../ui/feedback.js';
+import { formatBytes, formatCompact, formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.js';
+import { Card, Page, Stat } from '../ui/layout.js';
+import type { Cluster } from './cluster.js';
+import { NodesCard } from './nodes-card.js';
+import { QuarantineCard } from './quarantine-card.js';
+import type { Traffic } from './traffic.js';
+
+const THROUGHPUT = {
+  Appended: (point: Traffic) => point.appendedPerSecond,
+  Read: (point: Traffic) => point.readPerSecond,
+};
+const LATENCY = { p99: (point: Traffic) => point.p99Ms, Median: (point: Traffic) => point.medianMs };
+
+export function OverviewPage({
+  cluster,
+  streams,
+}: {
+  cluster: Query<Cluster | null>;
+  streams?: readonly StreamSummary[];
+}): VNode {
+  const status = cluster.data?.status;
+  const only = streams?.length === 1 ? streams[0] : undefined;
+  return (
+    <Page
+      title="Overview"
+      subtitle={status && `Cluster ${status.clusterId.slice(0, 8)} · connected to node ${status.actorId}`}
+    >
+      {only && <Welcome stream={only.name} />}
+      <Loaded query={cluster}>
+        {(data) =>
+          data && (
+            <>
+              <Totals cluster={data} />
+              <NodesCard nodes={data.nodes} />
+              <QuarantineCard nodes={data.nodes} />
+              <div class="columns">
+                <Card title="Throughput" actions={<span class="muted">Events per second</span>}>
+                  <Chart
+                    label="Throughput over time"
+                    points={data.history}
+                    series={THROUGHPUT}
+                    format={formatCompact}
+                  />
+                </Card>
+                <Card title="Append latency" actions={<span class="muted">Time to commit on a majority</span>}>
+                  <Chart
+                    label="Append latency over time"
+                    points={data.history}
+                    series={LATENCY}
+                    format={formatDuration}
+                  />
+                </Card>
+              </div>
+            </>
+          )
+        }
+      </Loaded>
+    </Page>
+  );
+}
+
+function Welcome({ stream }: { stream: string }): VNode | null {
+  if (useStream(stream).data?.events !== 0) return null;
+  return (
+    <div class="card">
+      <FirstEvent stream={stream} />
+    </div>
+  );
+}
+
+function Totals({ cluster: { nodes, history } }: { cluster: Cluster }): VNode {
+  const now = history.at(-1);
+  const up = nodes.filter(({ reachable }) => reachable).length;
+  const sum = (field: 'storedBytes' | 'streams'): number => nodes.reduce((total, node) => total + node[field], 0);
+  return (
+    <div class="stats">
+      <Stat
+        label="Nodes up"
+        value={`${up} of ${nodes.length}`}
+        note={up === nodes.length ? 'all reachable' : `${nodes.length - up} unreachable`}
+      />
+      <Stat label="Appended" value={now ? formatCount(now.appendedPerSecond) : NO_VALUE} note="events per second" />
+      <Stat label="Latency" value={now?.medianMs ? formatDuration(now.medianMs) : NO_VALUE} note="median append" />
+      <Stat label="Stored" value={formatBytes(sum('storedBytes'))} note={`in ${plural(sum('streams'), 'replica')}`} />
+    </div>
+  );
+}

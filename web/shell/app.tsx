@@ -1,0 +1,93 @@
+import type { VNode } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import { LoginPage } from '../access/login-page.js';
+import { Session } from '../access/session.js';
+import { api, connected, dataOf, token } from '../api/client.js';
+import { toApiError } from '../api/error.js';
+import type { Identity } from '../api/types.js';
+import { EventDrawer } from '../events/event-drawer.js';
+import { useCluster } from '../overview/cluster.js';
+import { HealthBanners } from '../overview/health-banners.js';
+import { useQuery } from '../state/query.js';
+import { useRoute } from '../state/route.js';
+import { useStore } from '../state/store.js';
+import { useStreams } from '../streams/queries.js';
+import { Banner, Loaded, Toast } from '../ui/feedback.js';
+import { CurrentPage } from './current-page.js';
+import { Sidebar } from './sidebar.js';
+
+const HEARTBEAT_MS = 3000;
+const HEARTBEAT_TIMEOUT_MS = 10_000;
+
+/** Null if a login is required. Polling this also detects a lost node and a revoked session. */
+async function loadIdentity(signal: AbortSignal): Promise<Identity | null> {
+  try {
+    return await dataOf(
+      api.GET('/v1/identity', { signal: AbortSignal.any([signal, AbortSignal.timeout(HEARTBEAT_TIMEOUT_MS)]) }),
+    );
+  } catch (error) {
+    if (toApiError(error).status === 401) return null;
+    throw error;
+  }
+}
+
+export function App(): VNode {
+  const identity = useQuery<Identity | null>(
+    [useStore(token)],
+    // Polling from the login page would fill the audit log with rejections.
+    async (signal, previous) => (previous === null ? null : loadIdentity(signal)),
+    HEARTBEAT_MS,
+  );
+  if (identity.data === null) return <LoginPage />;
+  if (identity.data === undefined)
+    return (
+      <main>
+        <ConnectionBanner />
+        <Loaded query={identity}>{() => null}</Loaded>
+      </main>
+    );
+  return (
+    <Session.Provider value={identity.data}>
+      <Shell />
+    </Session.Provider>
+  );
+}
+
+function Shell(): VNode {
+  const path = useRoute().segments.join('/');
+  const cluster = useCluster();
+  const streams = useStreams();
+  const main = useRef<HTMLElement>(null);
+  const shownPath = useRef(path);
+  useEffect(() => {
+    if (shownPath.current === path) return;
+    shownPath.current = path;
+    scrollTo(0, 0);
+    // Arrow keys in the stream selector navigate, and must not lose the focus.
+    if (!document.activeElement?.matches('select, main *')) main.current?.focus({ preventScroll: true });
+  }, [path]);
+  return (
+    <div class="shell">
+      <button type="button" class="button skip-link" onClick={() => main.current?.focus()}>
+        Skip to content
+      </button>
+      <Sidebar streams={streams.data ?? []} />
+      <main ref={main} tabIndex={-1}>
+        <ConnectionBanner />
+        {cluster.data && !cluster.error && <HealthBanners cluster={cluster.data} />}
+        <CurrentPage key={path} cluster={cluster} streams={streams} />
+        <EventDrawer />
+        <Toast />
+      </main>
+    </div>
+  );
+}
+
+function ConnectionBanner(): VNode | null {
+  if (useStore(connected)) return null;
+  return (
+    <Banner tone="bad">
+      <strong>Connection lost.</strong> Reconnecting to {location.host}. The data on this page may be out of date.
+    </Banner>
+  );
+}

@@ -1,0 +1,105 @@
+import type { VNode } from 'preact';
+import { useContext, useRef, useState } from 'preact/hooks';
+import { Session, useRights } from '../access/session.js';
+import { token } from '../api/client.js';
+import type { StreamSummary } from '../api/types.js';
+import { href, navigate, type Route, useRoute } from '../state/route.js';
+import { Icon, type IconName } from '../ui/icon.js';
+import { toggleTheme } from './theme.js';
+
+/** The Streams page can search the rest. */
+const SELECTABLE_STREAMS = 200;
+
+export function Sidebar({ streams }: { streams: readonly StreamSummary[] }): VNode {
+  const { account } = useContext(Session);
+  const rights = useRights();
+  const route = useRoute();
+  // On a narrow screen, the menu stays open until the route changes.
+  const [openAt, setOpenAt] = useState<Route>();
+  const isOpen = openAt === route;
+  return (
+    <header class={`sidebar ${isOpen ? 'open' : ''}`}>
+      <div class="brand">
+        <img src="console/logo.svg" alt="" />
+        Flotilla
+        <button
+          type="button"
+          class="nav-item menu"
+          aria-label="Menu"
+          aria-expanded={isOpen}
+          onClick={() => setOpenAt(isOpen ? undefined : route)}
+        >
+          <Icon name={isOpen ? 'close' : 'menu'} />
+        </button>
+      </div>
+      <nav aria-label="Main">
+        {rights.all('monitor') && <Item to={[]} icon="overview" label="Overview" />}
+        <Item to={['streams']} icon="streams" label="Streams" />
+        {rights.all('admin') && <Item to={['access']} icon="lock" label="Access" />}
+        <StreamItems listed={streams.map(({ name }) => name)} />
+        <div class="nav-footer">
+          <a class="nav-item" href="v1/docs">
+            <Icon name="code" />
+            API reference
+          </a>
+          <button type="button" class="nav-item" onClick={toggleTheme}>
+            <Icon name="moon" />
+            Switch theme
+          </button>
+          {account && (
+            <button type="button" class="nav-item" onClick={() => token.set(undefined)}>
+              <Icon name="logout" />
+              <span class="clip">Log out {account.name}</span>
+            </button>
+          )}
+        </div>
+      </nav>
+    </header>
+  );
+}
+
+function StreamItems({ listed }: { listed: readonly string[] }): VNode {
+  const rights = useRights();
+  const { permissions } = useContext(Session);
+  const [, routed, section = 'events'] = useRoute().segments;
+  const names = listed.length > 0 ? listed : permissions.flatMap(({ streams }) => streams);
+  const recent = useRef('default');
+  recent.current = routed ?? recent.current;
+  const stream = routed ?? [recent.current, 'default'].find((name) => names.includes(name)) ?? names[0] ?? 'default';
+  const item = (page: string, icon: IconName, label: string): VNode => (
+    <Item to={['streams', stream, page]} icon={icon} label={label} />
+  );
+  return (
+    <>
+      <label class="nav-heading" for="stream">
+        Stream
+      </label>
+      <select
+        id="stream"
+        value={stream}
+        onChange={(event) => navigate(href(['streams', event.currentTarget.value, section]))}
+      >
+        {[...new Set([...names.slice(0, SELECTABLE_STREAMS), stream])].map((name) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
+        ))}
+      </select>
+      {(rights.some('read', stream) || rights.some('append', stream)) && item('events', 'events', 'Events')}
+      {rights.some('read', stream) && item('scheduled', 'clock', 'Scheduled')}
+      {rights.some('read', stream) && item('groups', 'groups', 'Consumer groups')}
+      {rights.all('manage', stream) && item('webhooks', 'webhooks', 'Webhooks')}
+      {rights.all('read', stream) && item('settings', 'settings', 'Settings')}
+    </>
+  );
+}
+
+function Item({ to, icon, label }: { to: readonly string[]; icon: IconName; label: string }): VNode {
+  const isCurrent = href(useRoute().segments.slice(0, 3)) === href(to);
+  return (
+    <a class="nav-item" href={href(to)} aria-current={isCurrent ? 'page' : undefined}>
+      <Icon name={icon} />
+      {label}
+    </a>
+  );
+}

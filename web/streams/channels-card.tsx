@@ -1,0 +1,74 @@
+import type { VNode } from 'preact';
+import { api, dataOf, listAll } from '../api/client.js';
+import type { Filter, Named } from '../api/types.js';
+import { SLOW_POLL_MS, useQuery } from '../state/query.js';
+import { href } from '../state/route.js';
+import { FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Card } from '../ui/layout.js';
+import { Table } from '../ui/table.js';
+import { FilterFields, FilterSummary, filterOf } from './filter.js';
+
+const CHANNELS = '/v1/streams/{stream}/channels';
+
+export function ChannelsCard({ stream, mayManage }: { stream: string; mayManage: boolean }): VNode {
+  const path = { stream };
+  const channels = useQuery(
+    [stream],
+    (signal) =>
+      listAll(async (query) => (await dataOf(api.GET(CHANNELS, { params: { path, query }, signal }))).channels),
+    SLOW_POLL_MS,
+  );
+  const eventsOf = ({ globs: glob, types: type, exclude, where, ignoreCase }: Filter): string =>
+    href(['streams', stream, 'events'], { glob, type, exclude, where, ignoreCase: ignoreCase ? 'true' : '' });
+  return (
+    <Card title="Channels" actions={mayManage && <CreateChannel stream={stream} />}>
+      <Loaded query={channels}>
+        {(rows) => (
+          <Table
+            rows={rows}
+            rowKey={({ name }) => name}
+            empty={<Empty title="No channels">A channel is a saved filter that consumers read by name.</Empty>}
+            columns={[
+              { title: 'Name', class: 'lead', cell: ({ name, filter }) => <a href={eventsOf(filter)}>{name}</a> },
+              { title: 'Filter', class: 'fill', cell: ({ filter }) => <FilterSummary filter={filter} /> },
+              mayManage && {
+                title: 'Actions',
+                class: 'row-actions',
+                cell: ({ name }) => <DeleteChannel path={{ stream, name }} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function CreateChannel({ stream }: { stream: string }): VNode {
+  const create = async (values: Values): Promise<string> => {
+    const name = values.text('name');
+    await api.POST(CHANNELS, { params: { path: { stream } }, body: { name, filter: filterOf(values) } });
+    return `Created channel ${name}`;
+  };
+  return (
+    <FormButton label="Create channel" submit="Create" icon="plus" run={create}>
+      <TextField label="Name" name="name" required />
+      <FilterFields />
+    </FormButton>
+  );
+}
+
+function DeleteChannel({ path }: { path: Named }): VNode {
+  const remove = async (): Promise<string> => {
+    await api.DELETE(`${CHANNELS}/{name}`, { params: { path } });
+    return `Deleted channel ${path.name}`;
+  };
+  return (
+    <FormButton label="Delete" title={`Delete channel ${path.name}`} variant="danger" run={remove}>
+      <p>Reads through this channel will end. No events are deleted.</p>
+    </FormButton>
+  );
+}

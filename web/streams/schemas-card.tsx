@@ -1,0 +1,106 @@
+import type { VNode } from 'preact';
+import { api } from '../api/client.js';
+import type { Stream } from '../api/types.js';
+import { href } from '../state/route.js';
+import { ActionButton, FormButton } from '../ui/dialog.js';
+import { Empty } from '../ui/feedback.js';
+import { TextArea, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { Card } from '../ui/layout.js';
+import { Table } from '../ui/table.js';
+
+export function SchemasCard({
+  info: { name: stream, settings },
+  mayManage,
+}: {
+  info: Stream;
+  mayManage: boolean;
+}): VNode {
+  const { schemas, deadLetters } = settings;
+  const change = async (body: Partial<Stream['settings']>): Promise<string> => {
+    await api.PATCH('/v1/streams/{stream}', { params: { path: { stream } }, body });
+    return 'Saved the validation settings';
+  };
+  const save = async (values: Values): Promise<string> =>
+    change({ schemas: { [values.text('glob')]: values.json('schema') } });
+  const rowActions = ([glob, schema]: [string, unknown]): VNode => (
+    <>
+      <FormButton label="Edit" title="Edit schema" submit="Save" run={save}>
+        <SchemaFields glob={glob} schema={schema} />
+      </FormButton>
+      <FormButton
+        label="Remove"
+        title="Remove schema"
+        variant="danger"
+        run={() => change({ schemas: { [glob]: null } })}
+      >
+        <p>
+          Events in <code>{glob}</code> will no longer be checked against this schema.
+        </p>
+      </FormButton>
+    </>
+  );
+  const actions = (
+    <>
+      <ActionButton
+        label={`${deadLetters ? 'Disable' : 'Enable'} dead letters`}
+        run={() => change({ deadLetters: !deadLetters })}
+      />
+      <FormButton label="Add schema" submit="Save" icon="plus" run={save}>
+        <SchemaFields />
+      </FormButton>
+    </>
+  );
+  return (
+    <Card
+      title="Schemas"
+      subtitle={deadLetters ? <DeadLetterNote stream={stream} /> : 'Invalid events are rejected.'}
+      actions={mayManage && actions}
+    >
+      <Table
+        rows={Object.entries(schemas)}
+        rowKey={([glob]) => glob}
+        empty={<Empty title="No schemas">Add a JSON Schema to validate new events.</Empty>}
+        columns={[
+          { title: 'Namespaces', class: 'lead', cell: ([glob]) => <code>{glob}</code> },
+          { title: 'Schema', class: 'fill', cell: ([, schema]) => <SchemaText schema={schema} /> },
+          mayManage && { title: 'Actions', class: 'row-actions', cell: rowActions },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function DeadLetterNote({ stream }: { stream: string }): VNode {
+  return (
+    <>
+      Invalid events are stored as <a href={href(['streams', stream, 'events'], { glob: '/$dead/**' })}>dead letters</a>
+      .
+    </>
+  );
+}
+
+function SchemaText({ schema }: { schema: unknown }): VNode {
+  return (
+    <details>
+      <summary class="clip mono">{JSON.stringify(schema).slice(0, 200)}</summary>
+      <pre class="code">{JSON.stringify(schema, null, 2)}</pre>
+    </details>
+  );
+}
+
+function SchemaFields({ glob, schema = { type: 'object' } }: { glob?: string; schema?: unknown }): VNode {
+  return (
+    <>
+      <TextField
+        label="Namespace glob"
+        name="glob"
+        required
+        placeholder="/orders/**"
+        defaultValue={glob}
+        readOnly={glob !== undefined}
+      />
+      <TextArea label="JSON Schema" name="schema" required rows={12} defaultValue={JSON.stringify(schema, null, 2)} />
+    </>
+  );
+}

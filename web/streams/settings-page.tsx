@@ -1,0 +1,89 @@
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { useRights } from '../access/session.js';
+import { api } from '../api/client.js';
+import type { Stream } from '../api/types.js';
+import { lagOf } from '../overview/nodes-card.js';
+import { href, navigate } from '../state/route.js';
+import { FormButton } from '../ui/dialog.js';
+import { Loaded } from '../ui/feedback.js';
+import { Field } from '../ui/fields.js';
+import { formatBytes, formatCount, NO_VALUE, shortId } from '../ui/format.js';
+import { Badge, Card, Page, Stat } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+import { ChannelsCard } from './channels-card.js';
+import { useStream } from './queries.js';
+import { RetentionCard } from './retention.js';
+import { SchemasCard } from './schemas-card.js';
+
+const REPLICA_COLUMNS: readonly Column<Stream['replicas'][number]>[] = [
+  { title: 'Node', class: 'lead', cell: ({ actorId }) => <strong>Node {actorId}</strong> },
+  {
+    title: 'Role',
+    cell: ({ leader, voter }) =>
+      leader ? <Badge tone="info">Leader</Badge> : <Badge>{voter ? 'Follower' : 'Learner'}</Badge>,
+  },
+  { title: 'Lag', class: 'number', cell: ({ lag }) => (lag === null ? 'Unknown' : lagOf(lag)) },
+];
+
+export function SettingsPage({ stream }: { stream: string }): VNode {
+  const query = useStream(stream);
+  const mayManage = useRights().all('manage', stream);
+  return (
+    <Page
+      title="Settings"
+      subtitle={`Stream ${stream}`}
+      actions={mayManage && stream !== 'default' && <DeleteStream stream={stream} />}
+    >
+      <Loaded query={query}>
+        {(info) => (
+          <>
+            <div class="stats">
+              <Stat label="Events" value={formatCount(info.events)} />
+              <Stat label="Size" value={formatBytes(info.storedBytes)} />
+              <Stat label="First id" value={shortId(info.firstId ?? NO_VALUE)} />
+              <Stat label="Last id" value={shortId(info.lastId ?? NO_VALUE)} />
+            </div>
+            <div class="columns">
+              <RetentionCard info={info} mayManage={mayManage} />
+              <Card title="Replicas">
+                <Table columns={REPLICA_COLUMNS} rows={info.replicas} />
+              </Card>
+            </div>
+            <SchemasCard info={info} mayManage={mayManage} />
+            <ChannelsCard stream={stream} mayManage={mayManage} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function DeleteStream({ stream }: { stream: string }): VNode {
+  const [typed, setTyped] = useState('');
+  const remove = async (): Promise<string> => {
+    await api.DELETE('/v1/streams/{stream}', { params: { path: { stream } } });
+    navigate(href(['streams']));
+    return `Deleted stream ${stream}`;
+  };
+  return (
+    <FormButton label="Delete stream" submit="Delete" variant="danger" canSubmit={typed === stream} run={remove}>
+      <p>
+        This permanently deletes <strong>{stream}</strong> with all its events, consumer groups, webhooks and channels.
+      </p>
+      <Confirmation onType={setTyped} />
+    </FormButton>
+  );
+}
+
+function Confirmation({ onType }: { onType: (text: string) => void }): VNode {
+  // Closing the dialog withdraws the confirmation.
+  useEffect(() => () => onType(''), [onType]);
+  return (
+    <Field label="Type the stream's name to confirm" name="confirmation">
+      {(control) => (
+        <input {...control} required autocomplete="off" onInput={(event) => onType(event.currentTarget.value)} />
+      )}
+    </Field>
+  );
+}

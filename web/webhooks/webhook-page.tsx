@@ -1,0 +1,127 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import type { Named, Webhook } from '../api/types.js';
+import { ParkedCard } from '../groups/parked-card.js';
+import { ProgressStats } from '../groups/progress.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { href, navigate } from '../state/route.js';
+import { FilterSummary } from '../streams/filter.js';
+import { Secret } from '../ui/copy.js';
+import { ActionButton, FormButton } from '../ui/dialog.js';
+import { Banner, Loaded } from '../ui/feedback.js';
+import { Checkbox, TextArea, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { formatCount, formatDuration } from '../ui/format.js';
+import { Card, Facts, Page } from '../ui/layout.js';
+import { AttemptsCard, TestResult } from './attempts.js';
+import { WebhookStatus } from './webhook-status.js';
+
+const WEBHOOK = '/v1/streams/{stream}/webhooks/{name}';
+
+interface Props {
+  readonly path: Named;
+  readonly webhook: Webhook;
+}
+
+export function WebhookPage({ path }: { path: Named }): VNode {
+  const query = useQuery([path], (signal) => dataOf(api.GET(WEBHOOK, { params: { path }, signal })), POLL_MS);
+  const { data } = query;
+  return (
+    <Page
+      title={path.name}
+      status={data && <WebhookStatus webhook={data} />}
+      subtitle={`Webhook of stream ${path.stream}`}
+      actions={data && <WebhookActions path={path} webhook={data} />}
+    >
+      <Loaded query={query}>
+        {(webhook) => (
+          <>
+            {webhook.pausedFor !== '' && (
+              <Banner tone="warning">
+                <strong>Deliveries are paused:</strong> {webhook.pausedFor}
+              </Banner>
+            )}
+            <ProgressStats progress={webhook} />
+            <AttemptsCard path={path} />
+            {webhook.parked > 0 && <ParkedCard path={path} count={webhook.parked} />}
+            <WebhookSettings path={path} webhook={webhook} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function WebhookActions({ path, webhook: { url, pausedFor } }: Props): VNode {
+  const params = { path };
+  const test = async (): Promise<VNode> => (
+    <TestResult attempt={await dataOf(api.POST(`${WEBHOOK}/test`, { params }))} />
+  );
+  const toggle = async (): Promise<string> => {
+    await api.POST(pausedFor ? `${WEBHOOK}/resume` : `${WEBHOOK}/pause`, { params });
+    return `${pausedFor ? 'Resumed' : 'Paused'} ${path.name}`;
+  };
+  const remove = async (): Promise<string> => {
+    await api.DELETE(WEBHOOK, { params });
+    navigate(href(['streams', path.stream, 'webhooks']));
+    return `Deleted webhook ${path.name}`;
+  };
+  return (
+    <>
+      <FormButton label="Send test" submit="Send" icon="webhooks" run={test}>
+        <p>
+          This sends a signed test event to <code>{url}</code>.
+        </p>
+      </FormButton>
+      <ActionButton label={pausedFor ? 'Resume' : 'Pause'} icon={pausedFor ? 'play' : 'pause'} run={toggle} />
+      <FormButton label="Delete" title={`Delete ${path.name}`} variant="danger" run={remove}>
+        <p>This permanently deletes the webhook, its secret and its position.</p>
+      </FormButton>
+    </>
+  );
+}
+
+function WebhookSettings({ path, webhook }: Props): VNode {
+  const params = { path };
+  const save = async (values: Values): Promise<string> => {
+    const url = values.text('url').trim();
+    const headers = values.pairs('headers') ?? (values.checked('removeHeaders') ? {} : undefined);
+    await api.PATCH(WEBHOOK, { params, body: { url: url === webhook.url ? undefined : url, headers } });
+    return `Saved ${path.name}`;
+  };
+  const rotate = async (): Promise<VNode> => (
+    <Secret secret={(await dataOf(api.POST(`${WEBHOOK}/secret`, { params, body: {} }))).secret} />
+  );
+  const actions = (
+    <>
+      <FormButton label="Edit" title={`Edit ${path.name}`} submit="Save" run={save}>
+        <TextField label="URL" name="url" required defaultValue={webhook.url} />
+        <TextArea
+          label="Request headers"
+          name="headers"
+          placeholder="Unchanged"
+          hint="One name: value pair per line. These replace all current headers."
+        />
+        {webhook.headerNames.length > 0 && <Checkbox label="Remove the current headers" name="removeHeaders" />}
+      </FormButton>
+      <FormButton label="Rotate secret" submit="Rotate" run={rotate}>
+        <p>For one day, requests will be signed with both the old and the new secret.</p>
+      </FormButton>
+    </>
+  );
+  return (
+    <Card title="Settings" actions={actions}>
+      <Facts
+        facts={{
+          URL: <code>{webhook.url}</code>,
+          Filter: <FilterSummary filter={webhook.filter} />,
+          Format: webhook.format,
+          'Request headers': webhook.headerNames.join(', ') || 'None',
+          'Message ids': webhook.uniqueIds ? 'Unique across streams' : 'Unique within this stream',
+          Timeout: formatDuration(webhook.timeoutMs),
+          'Maximum attempts': `${formatCount(webhook.maxDeliveries)}, then ${webhook.onUndeliverable}`,
+        }}
+      />
+    </Card>
+  );
+}
