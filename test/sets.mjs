@@ -26,6 +26,7 @@ export const LONG = [
   'test/cluster/faults/histories.test.ts',
   'test/cluster/api/hostile.test.ts',
   'test/cluster/api/http-properties.test.ts',
+  'test/cluster/api/reverse-proxy.test.ts',
   'test/cluster/auth/key-change.test.ts',
   'test/cluster/faults/long-pause.test.ts',
   'test/cluster/streams/many-groups.test.ts',
