@@ -253,6 +253,18 @@ test('large events are released in order, in records of limited size', async () 
   assert.deepEqual(counters(await harness.consume('g')), inDueOrder(stored));
 });
 
+test('the backlog counts an event from its delivery time on', async () => {
+  const harness = await Harness.start();
+  const { consumers, state } = harness.stream;
+  await harness.run(consumers.change({ action: 'create', name: 'g', settings: GROUP_SETTINGS, position: 0 }));
+  await harness.append(Array.from({ length: 900 }, (_, at) => ({ delayMs: at < 600 ? 1000 : HOUR_MS })));
+  const figures = () => harness.run(consumers.count(present(state.groups.get('g'), 'it was created'), 500));
+  assert.equal((await figures()).backlog, 0);
+  await harness.cluster.advance(1300);
+  const { backlog, backlogAgeMs } = await figures();
+  assert.deepEqual({ backlog, backlogAgeMs }, { backlog: 600, backlogAgeMs: 300 });
+});
+
 test('a batch with dead letters keeps the delays of its valid events', async () => {
   const harness = await Harness.start();
   await harness.run(harness.stream.changeSettings({}, { deadLetters: true }));
