@@ -16,6 +16,6 @@ export const SCHEDULE_LIMITS = {
   scheduleRetryMs: 500,
   /** A leader with pending events reads the clock at least this often, in case it was set forward. */
   scheduleClockMs: 5000,
-  /** How long a batch with delivery times waits for a new cluster to activate its version. */
-  scheduleActivationMs: 2000,
+  /** For this long after a replica starts, it expects the cluster to activate its version. */
+  scheduleActivationMs: 5000,
 } as const;

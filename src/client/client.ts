@@ -288,13 +288,8 @@ export class FlotillaClient implements AsyncDisposable {
 
   /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
-    const { nodes } = await askInTurn(
-      this.context,
-      CLUSTER,
-      'getStatus',
-      { localOnly: false },
-      { isRead: true, signal: signalOf(options) },
-    );
+    const asking = { isRead: true, signal: signalOf(options) };
+    const { nodes } = await askInTurn(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
     this.members.learn(nodes);
     return nodes.map(nodeStatusFrom);
   }

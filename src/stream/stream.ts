@@ -68,6 +68,7 @@ export class Stream {
   readonly index: EventIndex;
   readonly events: EventLookup;
   private readonly options: StreamOptions;
+  private readonly startedMs: number;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
   readonly checks: EventChecks;
@@ -86,6 +87,7 @@ export class Stream {
     const { turns } = budget;
     this.group = group;
     this.options = options;
+    this.startedMs = clock.nowMs();
     const positions = new LogPositions(clock.nowMs(), this.state.appliedIndex);
     this.positions = positions;
     const observer = streamObserver?.index;
@@ -251,7 +253,7 @@ export class Stream {
     return this.line.run(sent.body.byteLength, async () => {
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
-      if (isScheduled) await requireScheduling(this.options, arrivedMs);
+      if (isScheduled) await requireScheduling(this.options, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
       const refusal = isScheduled ? refusalByAge(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };

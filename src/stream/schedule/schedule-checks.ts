@@ -5,13 +5,23 @@ import type { PackedBody } from '../../wire/index.js';
 import type { StreamOptions } from '../stream-group.js';
 
 const POLL_MS = 20;
+/** Shorter than the time after which a client gives up on a node and treats the outcome as unknown. */
+const WAIT_MS = 300;
 
-/** Throws UPGRADE_NEEDED unless every member supports delivery times. Followers check too, before they forward. */
-export async function requireScheduling({ activeVersion, clock }: StreamOptions, arrivedMs: number): Promise<void> {
+/**
+ * Throws UPGRADE_NEEDED unless every member supports delivery times. Followers check too, before they forward. A new
+ * cluster takes a moment to activate its version, so a replica that has just started waits, and then asks for a retry.
+ */
+export async function requireScheduling(
+  { activeVersion, clock }: StreamOptions,
+  startedMs: number,
+  arrivedMs: number,
+): Promise<void> {
   while (activeVersion.current < VERSION_4) {
-    if (clock.nowMs() - arrivedMs >= LIMITS.scheduleActivationMs)
+    const isStarting = arrivedMs - startedMs < LIMITS.scheduleActivationMs;
+    if (!isStarting || clock.nowMs() - arrivedMs >= WAIT_MS)
       throw new FlotillaError(
-        'UPGRADE_NEEDED',
+        isStarting ? 'NOT_READY' : 'UPGRADE_NEEDED',
         `scheduled delivery requires cluster version ${VERSION_4}, but version ${activeVersion.current} is active; ` +
           'upgrade and start every member',
       );

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
+import type { FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -46,7 +46,10 @@ function pinnedClient({ address }: ClusterNode, stream: string): FlotillaClient 
 async function rejectsNewDeliveryOptions(client: FlotillaClient): Promise<void> {
   const url = 'http://127.0.0.1:1/';
   const calls = [
-    client.produce({ namespace: '/later', delayMs: 60_000 }),
+    // If a slow node makes the client retry elsewhere, the rejection is the cause of an unknown outcome.
+    client.produce({ namespace: '/later', delayMs: 60_000 }).catch((error: FlotillaError) => {
+      throw error.uncertain ? error.cause : error;
+    }),
     toArray(client.scheduled()),
     client.cancelScheduled('1.1'),
     client.group('new').pause(),
