@@ -1,6 +1,9 @@
 /**
  * Usage: npm run faults -- KIND [NODES] [ROUNDS], after `npm run setup`
  *
+ * mixed [--duration 2m] [--seed N] [--streams 200]  producers, conditions, groups and tails on a secured cluster,
+ * under kills, pauses, partitions, bit flips on all nodes and a low descriptor limit
+ *
  * kill  SIGKILL of one node at a random moment under load, ROUNDS times (default 200); flotilla verify of its folder
  * each time
  *
@@ -50,6 +53,7 @@ import { groupWork, stoppedMember } from './faults/group-work.js';
 import { growth } from './faults/growth.js';
 import { leaderOutages } from './faults/leader-outages.js';
 import { lostNode } from './faults/lost-node.js';
+import { mixedRun } from './faults/mixed/run.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
 import { streamLives } from './faults/stream-lives.js';
@@ -71,6 +75,10 @@ const STARTS_WHILE_FULL = 3;
 type Shape = keyof typeof TMPFS_BYTES;
 
 const [kind = '', shapeName = '3', times, only = ''] = process.argv.slice(2);
+if (kind === 'mixed') {
+  await mixedRun(process.argv.slice(3), print);
+  process.exit(0);
+}
 const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promise<void>>> = {
   kill,
   disk,
@@ -97,6 +105,7 @@ const ROUNDS: Readonly<Record<string, number>> = {
 const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
+  process.stderr.write('       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200]\n');
   process.exit(2);
 }
 const shape: Shape = shapeName;

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict';
+import { closeSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join, relative } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Random } from '../../../src/base/index.js';
+import type { Cluster } from '../../../test/support/processes/cluster.js';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
+import { BUSY_STREAMS } from './workload.js';
+
+export const OPEN_FILES = 1024;
+const FEW_OPEN_FILES = 512;
+
+export interface Scene {
+  readonly cluster: Cluster;
+  readonly victim: ClusterNode;
+  readonly random: Random;
+  readonly streams: number;
+}
+
+/** Each fault ends with all nodes running, and returns details for the report. */
+export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>> = {
+  async kill({ victim, random }) {
+    await restart([victim], () => sleep(random() * 3000));
+    return { actor: victim.actor };
+  },
+  async 'bit-flips'(scene) {
+    const { nodes } = scene.cluster;
+    return { flipped: await restart(nodes, async () => nodes.map((node) => flipBit(scene, node))) };
+  },
+  async 'live-bit-flips'(scene) {
+    const flipped = scene.cluster.nodes.map((node) => flipBit(scene, node));
+    await sleep(2000);
+    return { flipped };
+  },
+  async pause({ victim, random }) {
+    victim.pause();
+    await sleep(500 + random() * 5000);
+    victim.resume();
+    return { actor: victim.actor };
+  },
+  async partition({ cluster, victim, random }) {
+    const how = pick(random, ['isolate', 'silence', 'deafen'] as const);
+    cluster.network[how](victim.actor);
+    await sleep(1000 + random() * 5000);
+    cluster.network.heal();
+    return { actor: victim.actor, how };
+  },
+  /** The lower limit lasts until the node's next restart. */
+  async descriptors({ cluster, victim }) {
+    await victim.kill('SIGTERM');
+    victim.openFiles = FEW_OPEN_FILES;
+    victim.start();
+    victim.openFiles = OPEN_FILES;
+    await cluster.ready();
+    const sockets = Array.from({ length: FEW_OPEN_FILES + 100 }, (_, at) =>
+      connect(victim.port + (at % 2) * 1000, '127.0.0.1').on('error', () => undefined),
+    );
+    await sleep(3000);
+    for (const socket of sockets) socket.destroy();
+    return { actor: victim.actor, openFiles: FEW_OPEN_FILES, connections: sockets.length };
+  },
+};
+
+export function pick<Item>(random: Random, items: readonly Item[]): Item {
+  return items[Math.floor(random() * items.length)] ?? assert.fail('there is nothing to pick');
+}
+
+async function restart<Result>(nodes: readonly ClusterNode[], meanwhile: () => Promise<Result>): Promise<Result> {
+  await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
+  const result = await meanwhile();
+  for (const node of nodes) node.start();
+  return result;
+}
+
+/** Corruption can go unnoticed for minutes. Each Raft group is only ever corrupted on one node, to keep a majority. */
+function flipBit({ cluster, random, streams }: Scene, { actor }: ClusterNode): string | undefined {
+  const groups = Array.from({ length: 1 + (random() < 0.7 ? BUSY_STREAMS : streams) }, (_, group) => group);
+  const group = pick(
+    random,
+    groups.filter((each) => each % cluster.nodes.length === actor - 1),
+  );
+  const [fileDraw, bitDraw] = [random(), random()];
+  const folder = join(cluster.dataDir, `node-${actor}`, 'groups', String(group), 'segments');
+  try {
+    const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+      .sort()
+      .map((name) => join(folder, name));
+    const files = paths.filter((path) => /\.(log|ldb)$/.test(path) && statSync(path).size > 0);
+    // Favours the newest files, so that open segments stay likely as the logs grow.
+    const path = files.at(-1 - Math.floor(fileDraw ** 3 * files.length));
+    if (path === undefined) return undefined;
+    const bit = Math.floor(bitDraw * statSync(path).size * 8);
+    const [file, byte] = [openSync(path, 'r+'), Buffer.alloc(1)];
+    readSync(file, byte, 0, 1, bit >> 3);
+    writeSync(file, Buffer.of(byte.readUInt8() ^ (1 << (bit % 8))), 0, 1, bit >> 3);
+    closeSync(file);
+    return `${relative(cluster.dataDir, path)}@${bit >> 3}`;
+  } catch (error) {
+    // The node may be replacing the file or the whole replica.
+    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
+    throw error;
+  }
+}

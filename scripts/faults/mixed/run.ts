@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict';
+import { randomInt } from 'node:crypto';
+import { cpSync, mkdtempSync, readdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Command, InvalidArgumentError } from 'commander';
+import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
+import { Cluster } from '../../../test/support/processes/cluster.js';
+import { until } from '../../../test/support/until.js';
+import { FAULTS, OPEN_FILES, pick } from './faults.js';
+import { BUSY_STREAMS, SETTLE_MS, Workload } from './workload.js';
+
+interface MixedOptions {
+  readonly duration: number;
+  readonly seed: number;
+  readonly streams: number;
+}
+
+type Print = (row: Record<string, unknown>) => void;
+
+/** Runs all features under all faults on a secured cluster of three. The seed fixes the faults, but not their timing. */
+export async function mixedRun(args: readonly string[], print: Print): Promise<void> {
+  const options = optionsOf(args);
+  print({ seed: options.seed, seconds: options.duration / 1000, streams: options.streams });
+  const cluster = await Cluster.plan({ isSecure: true, proxies: true, args: ['--segment-bytes', '1MiB'] });
+  const namesIn = (folder: string): string[] =>
+    cluster.nodes.flatMap(({ actor }) => readdirSync(join(cluster.dataDir, `node-${actor}`, folder)));
+  try {
+    for (const node of cluster.nodes) node.openFiles = OPEN_FILES;
+    await cluster.start();
+    const workload = await Workload.start(cluster, options.streams);
+    const faults = await injectFaults(cluster, workload, options, print);
+    await workload.finish();
+    // After a restart, the checks read the disks instead of the caches.
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    await cluster.start();
+    await until('all replicas have healed', () => !namesIn('groups').some((name) => name.endsWith('.quarantined')), {
+      timeoutMs: SETTLE_MS,
+    });
+    const events = await workload.verify();
+    await cluster.ready(cluster.nodes);
+    const quarantines = namesIn('').filter((name) => name.startsWith('damaged-')).length;
+    print({ result: 'nothing lost or duplicated', faults, quarantines, events, ...workload.counts });
+  } catch (error) {
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    const kept = mkdtempSync(join(tmpdir(), 'flotilla-faults-'));
+    cpSync(dirname(cluster.dataDir), kept, { recursive: true, filter: (path) => !path.endsWith('ballast') });
+    print({ result: 'failed', seed: options.seed, logsAndData: kept });
+    throw error;
+  } finally {
+    await cluster.close();
+  }
+}
+
+/** Uses every kind of fault once, in random order, before repeating any. */
+async function injectFaults(
+  cluster: Cluster,
+  workload: Workload,
+  { seed, duration, streams }: MixedOptions,
+  print: Print,
+): Promise<number> {
+  const random = seededRandom(seed);
+  const startMs = performance.now();
+  let left: string[] = [];
+  let round = 0;
+  while (performance.now() - startMs < duration) {
+    await sleep(1000 + random() * 3000);
+    // Also fails if a node has exited.
+    await cluster.ready(cluster.nodes);
+    if (left.length === 0) left = Object.keys(FAULTS);
+    const fault = pick(random, left);
+    left = left.filter((each) => each !== fault);
+    const inject = FAULTS[fault] ?? assert.fail();
+    const details = await inject({ cluster, victim: pick(random, cluster.nodes), random, streams });
+    print({
+      round: ++round,
+      second: Math.round((performance.now() - startMs) / 1000),
+      fault,
+      ...details,
+      ...workload.counts,
+    });
+    await cluster.ready(cluster.nodes);
+    await workload.requireProgress();
+  }
+  return round;
+}
+
+function optionsOf(args: readonly string[]): MixedOptions {
+  const invalid = (expected: string): never => {
+    throw new InvalidArgumentError(`Expected ${expected}.`);
+  };
+  const atLeast = (min: number) => (text: string) =>
+    /^\d{1,10}$/.test(text) && Number(text) >= min ? Number(text) : invalid(`a whole number of at least ${min}`);
+  const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
+  return new Command('npm run faults -- mixed')
+    .option('--duration <time>', 'how long to inject faults', duration, 120_000)
+    .option('--seed <number>', 'selects the faults', atLeast(0), randomInt(2 ** 31))
+    .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)
+    .parse(args, { from: 'user' })
+    .opts<MixedOptions>();
+}

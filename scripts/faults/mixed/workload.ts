@@ -1,0 +1,182 @@
+import assert from 'node:assert/strict';
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import type { Cluster } from '../../../test/support/processes/cluster.js';
+import { until } from '../../../test/support/until.js';
+import { Ledger, type StoredEvent } from './ledger.js';
+
+/** Enough to keep the journal in use. The other streams take turns, so their databases close and reopen. */
+export const BUSY_STREAMS = 9;
+export const SETTLE_MS = 120_000;
+const GROUP = { glob: '/jobs/*', ackTimeoutMs: 3000, backoffMs: 50, backoffMaxMs: 500, maxDeliveries: 1000 };
+
+/** Producers, competing conditional writers, consumer groups and tails, all using a restricted API key. */
+export class Workload {
+  readonly ledgers: readonly Ledger[];
+  private readonly cluster: Cluster;
+  private readonly access: ClientOptions;
+  private readonly writing = new AbortController();
+  private readonly reading = new AbortController();
+  private readonly writers: Promise<void>[] = [];
+  private readonly readers: Promise<void>[] = [];
+  private failure: unknown;
+
+  private constructor(cluster: Cluster, names: readonly string[], apiKey: string) {
+    this.cluster = cluster;
+    this.access = { ca: cluster.key.ca, apiKey, hosts: cluster.nodes.map(({ address }) => address) };
+    this.ledgers = names.map((name) => new Ledger(name));
+    setMaxListeners(0, this.reading.signal);
+  }
+
+  static async start(cluster: Cluster, streams: number): Promise<Workload> {
+    const admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
+    const names = Array.from({ length: streams }, (_, at) => (at === 0 ? 'default' : `s${at + 1}`));
+    for (const name of names.slice(1)) await admin.createStream(name);
+    const { secret } = await admin.access.createKey('application', [
+      { actions: ['read', 'consume', 'manage'] },
+      { actions: ['append'], namespaces: ['/jobs/**', '/results', '/chain', '/idle'] },
+    ]);
+    for (const { address } of cluster.nodes)
+      await cluster.client({ hosts: address, ca: cluster.key.ca, identity: cluster.key.identity }).access.keys();
+    const workload = new Workload(cluster, names, secret);
+    for (const ledger of workload.ledgers.slice(0, BUSY_STREAMS)) await workload.keepBusy(ledger);
+    workload.visitInTurn();
+    return workload;
+  }
+
+  get counts(): Record<string, number> {
+    const counts: Record<string, number> = {};
+    for (const { acknowledged, unknown, failures } of this.ledgers)
+      for (const [name, count] of [
+        ['acknowledged', acknowledged.size],
+        ['unknown', unknown.size],
+        ...failures,
+      ] as const)
+        counts[name] = (counts[name] ?? 0) + count;
+    return counts;
+  }
+
+  /** Waits until every busy stream has acknowledged another event. */
+  async requireProgress(): Promise<void> {
+    const before = this.ledgers.slice(0, BUSY_STREAMS).map(({ acknowledged }) => acknowledged.size);
+    const stuck = (): Ledger[] => this.ledgers.filter(({ acknowledged }, at) => acknowledged.size === before[at]);
+    const state = (): string =>
+      stuck()
+        .map(({ stream }) => stream)
+        .join(', ');
+    await until('every stream accepts events', () => this.failure !== undefined || stuck().length === 0, {
+      timeoutMs: SETTLE_MS,
+      state,
+    });
+    assert.ifError(this.failure);
+  }
+
+  /** Stops the writers, and then the consumers once they have caught up. */
+  async finish(): Promise<void> {
+    this.writing.abort();
+    await Promise.all(this.writers);
+    for (const { stream } of this.ledgers.slice(0, BUSY_STREAMS))
+      await this.withClient({ stream }, async (client) => {
+        const jobs = (await eventsOf(client)).filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
+        const isDone = async (): Promise<boolean> => (await client.group('work').info()).acknowledged >= jobs;
+        await until(`the group of ${stream} has caught up`, isDone, { timeoutMs: SETTLE_MS });
+      });
+    this.reading.abort();
+    await Promise.all(this.readers);
+    assert.ifError(this.failure);
+  }
+
+  /** Checks every stream on every node, and returns the number of events. */
+  async verify(): Promise<number> {
+    let events = 0;
+    for (const ledger of this.ledgers) {
+      const { stream } = ledger;
+      await this.withClient({ stream }, (client) =>
+        until(
+          `all replicas of ${stream} vote`,
+          async () => (await client.stream()).replicas.filter(({ voter }) => voter).length === 3,
+          { timeoutMs: SETTLE_MS },
+        ),
+      );
+      const copies = this.cluster.nodes.map(({ address }) => this.withClient({ stream, hosts: address }, eventsOf));
+      const [first = [], ...others] = await Promise.all(copies);
+      ledger.verify(first);
+      for (const other of others) assert.deepEqual(other, first, `the replicas of ${stream} differ`);
+      events += first.length;
+    }
+    return events;
+  }
+
+  private async keepBusy(ledger: Ledger): Promise<void> {
+    const client = this.cluster.client({ ...this.access, stream: ledger.stream });
+    const group = client.group('work', GROUP);
+    await group.create();
+    const { signal } = this.reading;
+    for (let twin = 0; twin < 2; twin++) {
+      this.write(100, (turn) => ledger.append(client, { namespace: `/jobs/${turn % 50}` }));
+      this.write(300, async () => {
+        let parentId: string | undefined;
+        for await (const { id } of client.read({ glob: '/chain', backwards: true, limit: 1 })) parentId = id;
+        await ledger.append(
+          client,
+          { namespace: '/chain', parentId },
+          { expectLast: { namespace: '/chain', id: parentId ?? null } },
+        );
+      });
+      const consume = () =>
+        group.run((delivery) => delivery.respond([{ namespace: '/results' }]), { signal, onFailure: () => undefined });
+      this.readers.push(this.repeat(signal, 100, consume));
+    }
+    let last = { id: undefined as string | undefined, counter: 0 };
+    this.readers.push(
+      this.repeat(signal, 100, async () => {
+        for await (const { id, counter } of client.tail({ startAfter: last.id, signal })) {
+          assert.equal(counter, last.counter + 1, `a tail of ${ledger.stream} got ${id} after ${last.id}`);
+          last = { id, counter };
+        }
+      }),
+    );
+  }
+
+  private visitInTurn(): void {
+    this.write(50, async (turn) => {
+      const ledger = this.ledgers[turn % this.ledgers.length] ?? assert.fail();
+      await this.withClient({ stream: ledger.stream }, async (client) => {
+        for (const namespace of ['/idle', '/forbidden']) await ledger.append(client, { namespace });
+      });
+    });
+  }
+
+  private write(pauseMs: number, step: (turn: number) => Promise<void>): void {
+    this.writers.push(this.repeat(this.writing.signal, pauseMs, step));
+  }
+
+  /** An outage may fail a step. Any other error fails the run. */
+  private async repeat(signal: AbortSignal, pauseMs: number, step: (turn: number) => Promise<void>): Promise<void> {
+    for (let turn = 0; !signal.aborted && this.failure === undefined; turn++) {
+      await step(turn).catch((error: unknown) => {
+        const isExpected = error instanceof FlotillaError && (error.retryable || error.uncertain || signal.aborted);
+        if (!isExpected) this.failure ??= error;
+      });
+      await sleep(pauseMs);
+    }
+  }
+
+  private async withClient<Result>(
+    options: ClientOptions,
+    run: (client: FlotillaClient) => Promise<Result>,
+  ): Promise<Result> {
+    const client = new FlotillaClient({ ...this.access, ...options });
+    return await run(client).finally(() => client.close());
+  }
+}
+
+async function eventsOf(client: FlotillaClient): Promise<StoredEvent[]> {
+  const events: StoredEvent[] = [];
+  for await (const event of client.read()) {
+    const { id, counter, namespace, parentId } = event;
+    events.push({ id, counter, namespace, parentId: parentId || undefined, text: event.text() });
+  }
+  return events;
+}
