@@ -69,11 +69,14 @@ export function showsColours(): boolean {
   return process.stdout.isTTY && (noColour === undefined || noColour === '');
 }
 
+/** Shared, because each Output adds a listener to stdout. */
+let results: Output | undefined;
+
 /** A result that is known as a whole: text, or an object that goes out as JSON. */
 export async function printResult(result: string | object): Promise<void> {
-  const output = new Output();
-  output.collect(typeof result === 'string' ? result : `${JSON.stringify(result, undefined, 2)}\n`);
-  await output.flush();
+  results ??= new Output();
+  results.collect(typeof result === 'string' ? result : `${JSON.stringify(result, undefined, 2)}\n`);
+  await results.flush();
 }
 
 /**

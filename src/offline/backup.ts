@@ -188,7 +188,7 @@ export interface BackupWriterOptions {
 export class BackupWriter {
   private readonly folder: BackupFolder;
   private readonly fileBytes: number;
-  private readonly buffer: Buffer;
+  private buffer = Buffer.alloc(0);
   private used = 0;
   /** What the records in `buffer` build on. */
   private before: LogTail;
@@ -203,7 +203,6 @@ export class BackupWriter {
   ) {
     this.folder = folder;
     this.fileBytes = fileBytes;
-    this.buffer = Buffer.allocUnsafe(fileBytes);
     this.manifest = manifest;
     this.tail = tailOf(manifest);
     this.before = this.tail;
@@ -241,8 +240,7 @@ export class BackupWriter {
       return this.flush(false).then(() => this.add(record));
     this.tail = tailAfter(record);
     if (bytes.byteLength > this.fileBytes) return this.writeFile(bytes, false);
-    this.buffer.set(bytes, this.used);
-    this.used += bytes.byteLength;
+    this.collect(bytes);
     return undefined;
   }
 
@@ -254,15 +252,21 @@ export class BackupWriter {
     return this.folder.requireManifest();
   }
 
+  /** The buffer grows on demand, because a cluster backup may have thousands of small streams. */
+  private collect(bytes: Uint8Array): void {
+    const needed = this.used + bytes.byteLength;
+    if (needed > this.buffer.byteLength)
+      this.buffer = Buffer.concat([this.buffer.subarray(0, this.used)], Math.min(this.fileBytes, 4 * needed));
+    this.buffer.set(bytes, this.used);
+    this.used = needed;
+  }
+
   /** So that many small backups do not become many small files. */
   private async takeUpSmallFile(): Promise<void> {
     const last = this.manifest.files.at(-1);
     if (last === undefined || last.bytes > this.fileBytes / 4) return;
     const before = tailOf({ ...this.manifest, files: this.manifest.files.slice(0, -1) });
-    for (const { bytes } of await this.folder.readRecords(last, before)) {
-      this.buffer.set(bytes, this.used);
-      this.used += bytes.byteLength;
-    }
+    for (const { bytes } of await this.folder.readRecords(last, before)) this.collect(bytes);
     this.before = before;
     this.superseded = last;
   }

@@ -1,5 +1,6 @@
 import { type ActorId, counter, LIMITS } from '../../base/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } from '../../event/index.js';
+import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, SCHEDULE_FLAG, writeBatchHeader } from '../../event/index.js';
+import { decodeScheduleUpdate } from '../../machine/stream/index.js';
 import { type LogRecord, type LogTail, packBody, partsOf, sealRecord } from '../../wire/index.js';
 import { hasIntactBody } from './found-records.js';
 
@@ -21,9 +22,11 @@ export function placeholderRecord(tail: LogTail, term: LogTail['term'], count: n
 
 /** Replaces the corrupt batches of a record. They keep their producer stamps, so that sequences stay unbroken. */
 export function withPlaceholders(tail: LogTail, record: LogRecord): LogRecord {
-  const batches = partsOf(record).flatMap((batch) => {
-    if (hasIntactBody(batch)) return [batch.bytes];
-    return batch.header.count === 0 ? [] : [placeholderBatch(batch.header)];
+  const batches = partsOf(record).flatMap((batch, at, all) => {
+    if (!hasIntactBody(batch)) return batch.header.count === 0 ? [] : [placeholderBatch(batch.header)];
+    // A release precedes the copies of its due events. Without them, the events must stay scheduled.
+    const isRelease = batch.header.flags === SCHEDULE_FLAG && decodeScheduleUpdate(batch.body).next !== undefined;
+    return isRelease && !hasIntactBody(all[at + 1] ?? batch) ? [] : [batch.bytes];
   });
   return resealed(tail, record, Buffer.concat(batches));
 }
