@@ -9,7 +9,7 @@ import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
 import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
-import { JOURNAL_NAMES, readJournal } from '../storage/log/index.js';
+import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord } from '../wire/index.js';
 import { type HeldNode, type StoppedNodeAddress, withHeldNode } from './held-node.js';
@@ -95,6 +95,11 @@ async function withStoppedGroup<Result>(
   const found = await readIdentity(path).catch(() => undefined);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
+  if (await isThere(quarantineNotePath(groupsPath, group)))
+    throw new FlotillaError(
+      'DATA_LOSS',
+      `group ${group} in ${groupsPath} is quarantined; read it with "flotilla salvage"`,
+    );
   // First where it stands, so that damage is told with the path that people know.
   await readJournal(nodeDisk, groupsPath);
   return await withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {

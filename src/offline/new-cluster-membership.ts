@@ -70,7 +70,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
     for (const group of storage.groups()) {
       const log = storage.group(group);
       const { hardState, tail, memberships, replica } = log.recovered;
-      if (isOnlyMember(latestOf(memberships), identity)) {
+      if (isOnlyMember(latestOf(memberships), replicaSeat(identity, replica))) {
         log.noteCommitted(tail.index);
         continue;
       }
@@ -174,6 +174,8 @@ export function isMember({ members }: Membership, { instance }: NodeIdentity): b
   return members.some((member) => member.instance === instance);
 }
 
-function isOnlyMember(membership: Membership, identity: NodeIdentity): boolean {
-  return membership.members.length === 1 && isMember(membership, identity) && isVoter(membership, identity.actor);
+/** A rebuilt replica has a new replica id, so a configuration from before the rebuild does not name it. */
+function isOnlyMember(membership: Membership, seat: ReplicaSeat): boolean {
+  const isSelf = (member: ReplicaSeat): boolean => sameSeat(member, seat) && member.replica === seat.replica;
+  return membership.members.length === 1 && membership.members.every(isSelf) && isVoter(membership, seat.actor);
 }

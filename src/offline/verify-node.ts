@@ -20,6 +20,7 @@ import {
   journalPath,
   lostReplicas,
   readJournal,
+  readQuarantineNotes,
   Tombstones,
 } from '../storage/log/index.js';
 import { viewGroup } from './group-view.js';
@@ -53,11 +54,12 @@ export async function verifyNode(
     const notes: string[] = [];
     const identity = await verifyNodeFiles(path, actor, damages, notes);
     for (const folder of await setAsideFolders(path))
-      notes.push(`${folder.path} was quarantined when the node resynced; it may hold the only copy of a stream`);
+      notes.push(`${folder.path} was quarantined; it may hold the only copy of a stream`);
     const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))
         notes.push(`${join(groupsPathOf(path), name)} is left over; the next start removes it`);
+    damages.push(...(await quarantinedIn(groupsPathOf(path), names)));
     const journaled = await verifyJournal(groupsPathOf(path), damages);
     const groups: VerifiedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
@@ -96,6 +98,14 @@ export async function verifyNode(
       notes: [...notes, ...groups.flatMap((group) => group.notes)],
     };
   });
+}
+
+async function quarantinedIn(groupsPath: string, names: readonly string[]): Promise<Damage[]> {
+  return [...(await readQuarantineNotes(nodeDisk, groupsPath, names))].map(([group, { path, reason }]) => ({
+    file: join(groupsPath, String(group)),
+    what: `quarantined in ${path} and not yet replaced: ${reason}`,
+    remedy: 'replace',
+  }));
 }
 
 /** Resolves with the node's identity where that can be read. */

@@ -36,15 +36,24 @@ async function fillOrders(client: FlotillaClient): Promise<void> {
     break;
   }
   await client.produce({ namespace: '/orders/a', data: '3' });
+  await client.produce({ namespace: '/later', data: 'tomorrow', delayMs: 86_400_000 });
+  await client.group('paused').create();
+  await client.group('paused').pause();
 }
 
 async function stateOf(client: FlotillaClient) {
   return {
     events: await linesOf(client),
     system: await linesOf(client, '/$*/**'),
+    scheduled: (await client.scheduled().next()).value?.text(),
     settings: (await client.stream()).settings,
     channels: await client.channels(),
-    groups: (await client.groups()).map(({ name, acknowledged, parked }) => [name, acknowledged, parked]),
+    groups: (await client.groups()).map(({ name, acknowledged, parked, paused }) => [
+      name,
+      acknowledged,
+      parked,
+      paused,
+    ]),
     webhooks: (await client.webhooks()).map(({ name, url }) => [name, url]),
     replicas: (await client.readCatalogue()).streams.map(({ wantedReplicas }) => wantedReplicas),
     accounts: [await client.access.keys(), await client.access.users()],
@@ -64,7 +73,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
   await admin.access.revokeKey('revoked');
   await admin.access.createUser('ann', PASSWORD, [{ actions: ['read'] }]);
   const [before, { incarnation }] = [await stateOf(admin), await admin.stream()];
-  assert.equal(before.system.length, 2);
+  assert.deepEqual([before.system.length, before.scheduled], [2, 'tomorrow']);
 
   const backup = join(root, 'backup');
   const command = ['backup', '--all', backup, '-H', old.address, '--cluster-key', path];

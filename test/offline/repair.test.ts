@@ -3,8 +3,10 @@ import { readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { consecutive } from '../../src/base/index.js';
+import { BATCH_HEADER_BYTES, parseEventId } from '../../src/event/index.js';
 import { repairNode, verifyNode } from '../../src/offline/index.js';
 import { nodeDisk } from '../../src/storage/index.js';
+import { packBody } from '../../src/wire/index.js';
 import { copyOf, scratchDirectory } from '../storage/fixture.js';
 import { runCli } from '../support/processes/cli.js';
 import { until } from '../support/until.js';
@@ -56,10 +58,13 @@ async function repairAndCompare(
 test('a corrupt stream is salvaged and repaired with its ids and groups, without affecting others', async (t) => {
   const { dataDir, streams } = await written(t, ['a', 'b'], 20);
   flipNear(dataDir, textOf('a 11').slice(50, 70));
+  await (await runNode(t, dataDir)).stop();
+  assert.match((await verifyNode({ dataDir, actor: 1 })).damages[0]?.what ?? '', /quarantined in .*damaged-1/);
+  assert.match((await runCli(['dump', '-d', dataDir, '--stream', 'a'])).stderr, /is quarantined.*flotilla salvage/);
   const before = filesIn(dataDir);
   const salvaged = await runCli(['salvage', '-d', dataDir, '--stream', 'a']);
   assert.deepEqual([salvaged.code, salvaged.stdout.trimEnd().split('\n').length], [1, 19]);
-  assert.match(salvaged.stderr, /Salvaged 19 events of stream a from .*\n.*by counter: 11\n$/);
+  assert.match(salvaged.stderr, /Salvaged 19 events of stream a from .*damaged-1.*\n.*by counter: 11\n$/);
   assert.match((await runCli(['repair', '-d', dataDir])).stdout, /by counter: 11\n\nNothing was changed/);
   const backup = await scratchDirectory(t);
   await runCli(['salvage', '-d', dataDir, '--stream', 'a', '--backup', backup]);
@@ -99,7 +104,7 @@ test('a corrupt, short or missing journal stops the node until it is repaired', 
     const dataDir = await copyOf(t, crashed);
     corrupt(join(dataDir, 'node-1/groups'));
     assert.match((await verifyNode({ dataDir, actor: 1 })).damages[0]?.file ?? '', /journal$/);
-    await assert.rejects(runNode(t, dataDir), { code: 'DATA_LOSS', message: /journal/ });
+    await assert.rejects(runNode(t, dataDir), { code: 'DATA_LOSS', message: /journal.*flotilla repair/ });
     const { node, lost } = await repairAndCompare(t, dataDir, streams);
     assert.equal(lost, expected);
     await node.stop();
@@ -159,4 +164,24 @@ test('a repair that is interrupted at every move of a file still completes, and 
   assert.deepEqual([...filesIn(join(dataDir, 'node-1/replaced-1/2')).values()], corrupt);
   const node = await runNode(t, dataDir);
   assert.deepEqual(await linesOf(node.client({ stream: 'a' })), streams[0]?.lines.toSpliced(1, 1));
+});
+
+test('a flipped header bit never yields a wrong id, even in a record with group progress', async (t) => {
+  const dataDir = await scratchDirectory(t);
+  const node = await runNode(t, dataDir);
+  const client = node.client();
+  await client.produce({ namespace: '/job' });
+  const result = { namespace: '/result', data: Buffer.from(textOf(1)) };
+  for await (const delivery of client.group('work', { glob: '/job' }).deliveries()) {
+    await delivery.respond([result]);
+    break;
+  }
+  await client.produce({ namespace: '/last' });
+  const { parentId = '' } = await client.get('2.1');
+  await node.stop();
+  const { body } = packBody([{ ...result, parentId: parseEventId(parentId, 'id') }]);
+  const actorOffset = 3 - BATCH_HEADER_BYTES;
+  flipNear(dataDir, body, actorOffset);
+  const { streams } = await repairNode({ dataDir, actor: 1, dryRun: true });
+  assert.deepEqual(streams[0]?.loss.missing, [{ firstCounter: 2, lastCounter: 2 }]);
 });

@@ -19,8 +19,8 @@ export function examineRecord(bytes: Uint8Array): FoundRecord | undefined {
   const stored = viewOf(bytes).getUint32(CHECKSUM_AT, true);
   const actual = crc32(bytes.subarray(RECORD_HEADER_BYTES), crc32(bytes.subarray(0, CHECKSUM_AT)));
   if (stored === actual) return { record: openRecord(bytes), isIntact: true };
-  // If every body is intact, the fault is in a header, so ids and timestamps cannot be trusted.
-  if (consistentBatches(bytes)?.every(hasIntactBody) !== false) return undefined;
+  // Unless a corrupt body explains the mismatch, the fault may be in a header, so ids and timestamps cannot be trusted.
+  if (!consistentBatches(bytes)?.some((batch) => batch.header.count > 0 && !hasIntactBody(batch))) return undefined;
   const patched = Buffer.from(bytes);
   patched.writeUInt32LE(actual, CHECKSUM_AT);
   return { record: { ...openRecord(patched), checksum: stored }, isIntact: false };

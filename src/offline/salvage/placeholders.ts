@@ -1,7 +1,6 @@
 import { type ActorId, counter, LIMITS } from '../../base/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, SCHEDULE_FLAG, writeBatchHeader } from '../../event/index.js';
-import { decodeScheduleUpdate } from '../../machine/stream/index.js';
-import { type LogRecord, type LogTail, packBody, partsOf, sealRecord } from '../../wire/index.js';
+import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } from '../../event/index.js';
+import { batchesOf, type LogRecord, type LogTail, packBody, sealRecord } from '../../wire/index.js';
 import { hasIntactBody } from './found-records.js';
 
 /** Counters have no gaps, so an empty event in this system namespace takes the place of each lost event. */
@@ -20,14 +19,14 @@ export function placeholderRecord(tail: LogTail, term: LogTail['term'], count: n
   return resealed(tail, { kind: 'events', term, eventCount: count, timeMs: tail.timeMs }, Buffer.concat(batches));
 }
 
-/** Replaces the corrupt batches of a record. They keep their producer stamps, so that sequences stay unbroken. */
+/**
+ * Replaces the corrupt batches of a record. They keep their producer stamps, so that sequences stay unbroken. Group
+ * progress and schedule updates have no checksum of their own and are dropped, which can cause redeliveries.
+ */
 export function withPlaceholders(tail: LogTail, record: LogRecord): LogRecord {
-  const batches = partsOf(record).flatMap((batch, at, all) => {
-    if (!hasIntactBody(batch)) return batch.header.count === 0 ? [] : [placeholderBatch(batch.header)];
-    // A release precedes the copies of its due events. Without them, the events must stay scheduled.
-    const isRelease = batch.header.flags === SCHEDULE_FLAG && decodeScheduleUpdate(batch.body).next !== undefined;
-    return isRelease && !hasIntactBody(all[at + 1] ?? batch) ? [] : [batch.bytes];
-  });
+  const batches = batchesOf(record).map((batch) =>
+    hasIntactBody(batch) ? batch.bytes : placeholderBatch(batch.header),
+  );
   return resealed(tail, record, Buffer.concat(batches));
 }
 

@@ -1,7 +1,7 @@
 import { actorId, LIMITS, term } from '../../base/index.js';
 import { readBatch } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
-import { batchesOf, follows, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { batchesOf, follows, type LogRecord, type LogTail, partsOf, tailAfter } from '../../wire/index.js';
 import { type FoundRecord, hasIntactBody } from './found-records.js';
 import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';
 import type { LogStart, ReplicaCopy } from './replica-copy.js';
@@ -10,7 +10,7 @@ import type { LogStart, ReplicaCopy } from './replica-copy.js';
 export interface SalvagedRecord {
   readonly record: LogRecord;
   readonly missing: readonly CounterRange[];
-  /** The original is unreadable, so it may have been of any kind. */
+  /** Something other than events may be lost. */
   readonly isUnreadable: boolean;
 }
 
@@ -108,5 +108,9 @@ function salvagedAfter(tail: LogTail, { record, isIntact }: FoundRecord): Salvag
   const missing = batchesOf(record)
     .filter((batch) => !hasIntactBody(batch))
     .map(({ header }): CounterRange => [header.baseCounter, header.baseCounter + header.count - 1]);
-  return { record: withPlaceholders(tail, record), missing, isUnreadable: false };
+  return {
+    record: withPlaceholders(tail, record),
+    missing,
+    isUnreadable: partsOf(record).some(({ header }) => header.count === 0),
+  };
 }

@@ -37,7 +37,9 @@ export interface Survey {
 export async function logOf({ folders }: Sources, group: GroupId, expected = ''): Promise<SalvagedLog | undefined> {
   const copies: ReplicaCopy[] = [];
   let wanted = expected;
-  for (const folder of folders.filter(({ names }) => names.includes(String(group)))) {
+  for (const folder of folders.filter(
+    ({ names, journaled }) => names.includes(String(group)) || journaled.get(group)?.length,
+  )) {
     const copy = await ReplicaCopy.open(folder, group);
     const incarnation = incarnationIn(copy.view) ?? wanted;
     if (folder === folders[0] || wanted === '') wanted = incarnation;
