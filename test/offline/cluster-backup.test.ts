@@ -46,6 +46,7 @@ async function stateOf(client: FlotillaClient) {
     events: await linesOf(client),
     system: await linesOf(client, '/$*/**'),
     scheduled: (await client.scheduled().next()).value?.text(),
+    paused: (await client.group('paused').info()).paused,
     settings: (await client.stream()).settings,
     channels: await client.channels(),
     groups: (await client.groups()).map(({ name, acknowledged, parked, paused }) => [
@@ -92,6 +93,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
   const application = node.client({ ca, apiKey: app.secret, stream: 'orders' });
   assert.notEqual((await application.stream()).incarnation, incarnation);
   assert.deepEqual(await stateOf(node.client({ ca, identity, stream: 'orders' })), before);
+  assert.notEqual((await node.client({ ca, identity, stream: 'orders' }).webhook('hook').info()).pausedFor, '');
   const deliveries = application.group('billing').deliveries();
   assert.equal((await deliveries.next()).value?.event.text(), '3');
   await deliveries.return();
