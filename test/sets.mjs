@@ -73,6 +73,7 @@ export const LONG = [
   'test/group-zero/stream-histories.test.ts',
   'test/migrate/fixtures.test.ts',
   'test/offline/force-new-cluster.test.ts',
+  'test/offline/repair.test.ts',
   'test/package/anywhere.test.ts',
   'test/package/client.test.ts',
   'test/package/guides.test.ts',

@@ -1,10 +1,9 @@
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../base/index.js';
-import type { Accounts } from '../machine/cluster/index.js';
 import { makeDirectories } from '../storage/directory/index.js';
 import { readCheckedFile, replaceCheckedFile, unlessDamaged } from '../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
-import type { CopiedStream } from '../wire/index.js';
+import type { CatalogueCopy, CopiedStream } from '../wire/index.js';
 import { BackupFolder } from './backup-folder.js';
 
 /** Stream names cannot contain `@`. */
@@ -21,7 +20,7 @@ export interface BackupList {
   /** The position of the newest catalogue that was copied. */
   readonly index?: number;
   readonly confirmed?: boolean;
-  readonly accounts?: Accounts & { readonly takenAt: string };
+  readonly accounts?: CatalogueCopy['accounts'] & { readonly takenAt: string };
 }
 
 export interface ListedStream extends Pick<CopiedStream, 'wantedReplicas' | 'initialSettings'> {

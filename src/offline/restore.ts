@@ -3,13 +3,7 @@ import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId, groupId, invalidArgument, LIMITS, term } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import {
-  type Accounts,
-  type CatalogueEntry,
-  CLUSTER_KIND,
-  encodeContent,
-  type Founding,
-} from '../machine/cluster/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../machine/cluster/index.js';
 import type { RecordKind } from '../machine/index.js';
 import { type InitialSettings, STREAM_KIND } from '../machine/stream/index.js';
 import {
@@ -85,7 +79,7 @@ interface Source {
 
 interface Contents {
   readonly sources: readonly Source[];
-  readonly accounts: Accounts | undefined;
+  readonly accounts: BackupList['accounts'];
 }
 
 type NewNode = StoppedFolder & { readonly identity: NodeIdentity & { readonly clusterId: string } };

@@ -49,12 +49,7 @@ async function stateOf(client: FlotillaClient) {
     paused: (await client.group('paused').info()).paused,
     settings: (await client.stream()).settings,
     channels: await client.channels(),
-    groups: (await client.groups()).map(({ name, acknowledged, parked, paused }) => [
-      name,
-      acknowledged,
-      parked,
-      paused,
-    ]),
+    groups: (await client.groups()).map(({ name, acknowledged, parked }) => [name, acknowledged, parked]),
     webhooks: (await client.webhooks()).map(({ name, url }) => [name, url]),
     replicas: (await client.readCatalogue()).streams.map(({ wantedReplicas }) => wantedReplicas),
     accounts: [await client.access.keys(), await client.access.users()],

@@ -1,6 +1,3 @@
-import type { Accounts } from '../../machine/cluster/index.js';
-import type { InitialSettings } from '../../machine/stream/index.js';
-
 /** The cluster metadata that a backup needs besides the streams' logs. */
 export interface CatalogueCopy {
   readonly clusterId: string;
@@ -9,8 +6,8 @@ export interface CatalogueCopy {
   /** True if a majority confirmed that the copy is current. */
   readonly confirmed: boolean;
   readonly streams: readonly CopiedStream[];
-  /** Includes password and secret hashes. */
-  readonly accounts: Accounts;
+  /** In their stored form, including password and secret hashes. */
+  readonly accounts: { readonly apiKeys: readonly object[]; readonly users: readonly object[] };
 }
 
 export interface CopiedStream {
@@ -21,5 +18,5 @@ export interface CopiedStream {
   /** The configured number of replicas. Absent if every member has one. */
   readonly wantedReplicas?: number | undefined;
   /** The settings given at creation. They apply only if the stream's log has none yet. */
-  readonly initialSettings?: InitialSettings | undefined;
+  readonly initialSettings?: object | undefined;
 }
