@@ -38,7 +38,8 @@ async function load(signal: AbortSignal, previous: Cluster | null | undefined): 
     status,
     activity,
     nodes: status.nodes.map((node) => ({
-      ...node,
+      // A busy node can miss one status request, so it is shown as down only after two in a row.
+      ...(node.reachable ? node : (previous?.status.nodes.find(({ actorId }) => actorId === node.actorId) ?? node)),
       activity: activity?.nodes.find(({ actorId }) => actorId === node.actorId),
     })),
     hasOutage: [activity, previous?.activity].every((sample) => (sample?.unavailableStreams.count ?? 0) > 0),

@@ -21,13 +21,28 @@ const COLUMNS: readonly Column<Row>[] = [
       </>
     ),
   },
-  { title: 'Corruption', class: 'fill', cell: ({ reason, path }) => <div class="error-text">{reason}<small>Moved to {path}</small></div> },
+  {
+    title: 'Corruption',
+    class: 'fill',
+    cell: ({ reason, path }) => (
+      <div class="error-text">
+        {reason}
+        <small>Moved to {path}</small>
+      </div>
+    ),
+  },
   { title: 'Since', class: 'muted', cell: ({ sinceMs }) => <Time value={new Date(sinceMs).toISOString()} /> },
   { title: 'Replacement', class: 'lead', cell: ({ state }) => <Status {...STATES[state]} /> },
 ];
 
 export function QuarantineCard({ nodes }: { nodes: readonly ClusterNode[] }): VNode | null {
-  const rows = nodes.flatMap(({ actorId, quarantinedReplicas }) => quarantinedReplicas.map((replica) => ({ actorId, ...replica })));
+  const rows = nodes.flatMap(({ actorId, quarantinedReplicas }) =>
+    quarantinedReplicas.map((replica) => ({ actorId, ...replica })),
+  );
   if (rows.length === 0) return null;
-  return <Card title="Quarantined replicas"><Table columns={COLUMNS} rows={rows} /></Card>;
+  return (
+    <Card title="Quarantined replicas">
+      <Table columns={COLUMNS} rows={rows} />
+    </Card>
+  );
 }
