@@ -158,7 +158,7 @@ const BOUNDS = ['max-events', 'max-bytes', 'max-age'] as const;
 const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
 
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
-replicas. Disk space is freed once a whole segment has expired.
+replicas. Disk space is freed in the background.
 
 With --schema GLOB=FILE, new events that match GLOB must contain JSON that satisfies
 the JSON Schema in FILE. Existing events are not checked.

@@ -52,7 +52,7 @@ export interface StreamInfo {
   readonly nextCounter: number;
   /** The number of retained events. */
   readonly events: number;
-  /** The size of the log on this node. It can include expired events, because only whole segments are deleted. */
+  /** The size of the log on this node. It can include expired events whose space has not been freed yet. */
   readonly storedBytes: number;
   /** The log of this node begins after this index. */
   readonly beginIndex: number;

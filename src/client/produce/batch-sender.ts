@@ -66,7 +66,7 @@ export class BatchSender implements ProduceLinkEvents {
       ...context,
     });
     this.answers = new AnswerWatch(
-      () => this.keeper.overdueMs,
+      () => this.pace.overdueMs(this.keeper.overdueMs, performance.now()),
       () => this.overdue(),
     );
   }
@@ -232,7 +232,7 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private get windowLeft(): number {
-    return this.numbering.hasUnsettled ? 1 : this.pace.window;
+    return this.numbering.hasUnsettled ? 1 : this.pace.window(this.pending.firstSentMs, performance.now());
   }
 
   private connectingFailed(error: FlotillaError): void {

@@ -41,6 +41,11 @@ export class PendingBatches {
     return this.batches[0];
   }
 
+  /** When the oldest batch in flight was sent. */
+  get firstSentMs(): number | undefined {
+    return this.inFlight.values().next().value?.sentMs;
+  }
+
   get inFlightCount(): number {
     return this.inFlight.size;
   }

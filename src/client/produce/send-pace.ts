@@ -10,6 +10,7 @@ export class SendPace {
   private readonly timeoutMs: number;
   private batches: number;
   private isCongested = false;
+  private acknowledgedMs = 0;
   private peak = { tookMs: 0, atMs: 0 };
 
   constructor(widest: number, timeoutMs: number) {
@@ -18,8 +19,15 @@ export class SendPace {
     this.batches = widest;
   }
 
-  get window(): number {
-    return Math.floor(this.batches);
+  /** While answers have stalled, nothing more is sent: it would only add to the batches whose outcome is in doubt. */
+  window(firstSentMs: number | undefined, nowMs: number): number {
+    const waitedMs = nowMs - Math.max(firstSentMs ?? nowMs, this.acknowledgedMs);
+    return waitedMs > LIMITS.appendDelayMs / 2 ? 1 : Math.floor(this.batches);
+  }
+
+  /** How long to wait before trying another node. In an overloaded cluster, that would only add load. */
+  overdueMs(usualMs: number, nowMs: number): number {
+    return this.isCongested ? Math.max(usualMs, Math.ceil(this.marginMs(nowMs) / 2)) : usualMs;
   }
 
   /** The time that the last attempt of a call must have left for its answer. */
@@ -34,8 +42,9 @@ export class SendPace {
 
   acknowledged(sentMs: number, nowMs: number): void {
     const tookMs = nowMs - sentMs;
+    this.acknowledgedMs = nowMs;
     this.note(tookMs, nowMs);
-    if (tookMs > Math.min(LIMITS.appendDelayMs, this.timeoutMs / 8)) this.narrowTo(this.batches - 0.5);
+    if (tookMs > Math.min(LIMITS.appendDelayMs, this.timeoutMs / 8)) this.narrowTo(0.75 * this.batches);
     else if (this.isCongested) this.batches = Math.min(this.widest, this.batches + this.widest / 16 / this.batches);
     else this.batches = this.widest;
     this.isCongested &&= this.batches < this.widest;

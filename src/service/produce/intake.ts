@@ -134,6 +134,13 @@ export class Intake {
     return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
   }
 
+  /** Throws TOO_MANY_REQUESTS if the node is overloaded. A retry of a committed batch still gets its receipt. */
+  requireRoom(stream: Stream, { stamp }: NewBatch): void {
+    if (this.window.used < this.window.limit) return;
+    if (stamp === undefined || stream.state.producers.batch(stamp.producer, stamp.sequence) === undefined)
+      this.window.requireRoom(stream);
+  }
+
   /** Appends a batch here. One that another node has forwarded keeps that node's id, and is not forwarded again. */
   propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
     const { body } = batch;

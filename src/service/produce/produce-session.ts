@@ -101,7 +101,7 @@ export class ProduceSession {
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
       if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
-      this.options.intake.window.requireRoom(stream);
+      this.options.intake.requireRoom(stream, batch);
       countEvents(this.options.caller, batch.content);
       void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
     } catch (error) {

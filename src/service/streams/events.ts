@@ -205,7 +205,7 @@ export class EventUseCases {
   private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
     const { streams, intake } = this.options;
     const stream = await findStream(streams, batch.stream);
-    intake.window.requireRoom(stream);
+    intake.requireRoom(stream, batch);
     const taken = intake.take(caller, batch, stream);
     try {
       return await intake.receiptFor(stream, taken.body, await intake.propose(caller, stream, taken));
