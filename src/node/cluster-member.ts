@@ -9,7 +9,13 @@ import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/
 import { type HostedGroup, systemClock } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { StreamElsewhere } from '../service/index.js';
-import { type LevelStorage, type NodeDirectory, type SpaceGuard, setAsideFolders } from '../storage/index.js';
+import {
+  type LevelStorage,
+  type NodeDirectory,
+  processBudget,
+  type SpaceGuard,
+  setAsideFolders,
+} from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
@@ -341,7 +347,8 @@ function replicationOver(
   const { config, logging, metrics, storage, space, self, versions, onFatal } = options;
   const raftLogger = logging.logger('raft');
   const guard = new AddressGuard(config.webhookNetworks);
-  const webhooks = new WebhookSender({ guard, userAgent: `flotilla/${VERSION}` });
+  const connections = processBudget().webhookConnections;
+  const webhooks = new WebhookSender({ guard, userAgent: `flotilla/${VERSION}`, connections });
   const hosted = (group: GroupId): HostedStream => ({
     group,
     observer: {
