@@ -1,8 +1,8 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 
 /** The memory of a slow answer fades by half in this time. */
-const HALF_LIFE_MS = 10_000;
-const SAFETY_FACTOR = 4;
+const HALF_LIFE_MS = 30_000;
+const SAFETY_FACTOR = 8;
 
 /** A producer's congestion control: how many batches it keeps in flight, and how long it expects an answer to take. */
 export class SendPace {
@@ -27,7 +27,8 @@ export class SendPace {
 
   /** How long to wait before trying another node. In an overloaded cluster, that would only add load. */
   overdueMs(usualMs: number, nowMs: number): number {
-    return this.isCongested ? Math.max(usualMs, Math.ceil(this.marginMs(nowMs) / 2)) : usualMs;
+    if (!this.isCongested) return usualMs;
+    return Math.max(usualMs, Math.min(Math.ceil(this.marginMs(nowMs) / 2), LIMITS.clientOverdueMsMax));
   }
 
   /** The time that the last attempt of a call must have left for its answer. */

@@ -23,7 +23,8 @@ export class AppendWindow {
   requireRoom(stream: unknown): void {
     // Busy streams cannot lock out the others.
     const isBelowShare = (this.bytesByStream.get(stream) ?? 0) < this.limit / (2 * this.bytesByStream.size);
-    if (this.used < (isBelowShare ? 2 : 1) * this.limit) return;
+    const limit = isBelowShare ? Math.min(4 * this.limit, 2 * LIMITS.appendWindowBytes) : this.limit;
+    if (this.used < limit) return;
     this.onRefused();
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',

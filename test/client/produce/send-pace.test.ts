@@ -21,7 +21,7 @@ test("a node's overload slows the producer down until answers are fast again, an
   } catch (error) {
     pace.refused(error as FlotillaError, 0);
   }
-  assert.deepEqual([...state(0), pace.marginMs(0)], [1, 4000, 8000]);
+  assert.deepEqual([...state(0), pace.marginMs(0)], [1, 7500, 15_000]);
   for (let nowMs = 1; nowMs <= 200; nowMs++) pace.acknowledged(nowMs - 1, nowMs);
   assert.deepEqual(state(200), [16, 1200]);
 });
