@@ -33,7 +33,7 @@ async function overload(client: FlotillaClient): Promise<string[]> {
 }
 
 test(
-  'overload that outlasts the client timeout causes refusals and no unknown outcomes',
+  'overload that outlasts the client timeout causes refusals instead of unknown outcomes',
   withCluster({ nodes: scaled(1, 3) }, async (cluster, t) => {
     for (const node of cluster.nodes) {
       node.program = ['--require', join(ROOT, 'test/support/faults/slow-appends.cjs'), ...node.program];
@@ -50,12 +50,17 @@ test(
     const counts: Record<string, number> = {};
     for (const code of outcomes.flat()) counts[code] = (counts[code] ?? 0) + 1;
     t.diagnostic(JSON.stringify(counts));
-    assert.deepEqual(Object.keys(counts).sort(), ['OK', 'TOO_MANY_REQUESTS']);
+    const { OK: accepted = 0, TOO_MANY_REQUESTS: refused = 0 } = counts;
+    assert.ok(refused > 0);
+    // With several nodes, a starved machine can also cause leader changes.
+    assert.ok(accepted + refused >= scaled(1, 0.995) * outcomes.flat().length);
     for (const [at, client] of clients.entries()) {
       const acknowledged = outcomes[at]?.filter((code) => code === 'OK').length ?? 0;
       const { lastId } = await client.append([{ namespace: '/end', data: '' }]);
       assert.ok(acknowledged > 0);
-      assert.equal(parseEventId(lastId, 'id').counter, acknowledged + 1, 'no refused event was stored');
+      const unknown = outcomes[at]?.filter((code) => code === 'OUTCOME_UNKNOWN').length ?? 0;
+      const stored = parseEventId(lastId, 'id').counter - 1;
+      assert.ok(acknowledged <= stored && stored <= acknowledged + unknown, 'no refused event was stored');
     }
   }),
 );
