@@ -41,6 +41,7 @@ exports:
     metrics-public?: [ string, "true", { Array<0>: string } ]
     metrics-streams?: [ string, "true", { Array<0>: string } ]
     min-free-space?: [ string, "true", { Array<0>: string } ]
+    no-console?: [ string, "true", { Array<0>: string } ]
     peer-addr?: [ string, "true", { Array<0>: string } ]
     port?: [ string, "true", { Array<0>: string } ]
     rate-limit?: [ string, "true", { Array<0>: string } ]
@@ -59,13 +60,89 @@ exports:
     appendSeconds: Histogram
     appliedIndex: Gauge
     batchesIn: Counter
+    budgetLimit:
+      {
+        set:
+          {
+            ():
+              {
+                arg0:
+                  [
+                    '"append_bytes"',
+                    '"databases"',
+                    '"grpc_connections"',
+                    '"http_requests"',
+                    '"peer_connections"',
+                    '"sse_connections"',
+                    '"websockets"'
+                  ],
+                arg1: number,
+                returns: void
+              }
+          }
+      }
+    budgetRefusals:
+      {
+        inc:
+          {
+            ():
+              {
+                arg0:
+                  {
+                    budget:
+                      [
+                        '"append_bytes"',
+                        '"databases"',
+                        '"grpc_connections"',
+                        '"http_requests"',
+                        '"peer_connections"',
+                        '"sse_connections"',
+                        '"websockets"'
+                      ]
+                  },
+                arg1?: number,
+                returns: void
+              }
+          }
+      }
+    budgetUsed:
+      {
+        set:
+          {
+            ():
+              {
+                arg0:
+                  [
+                    '"append_bytes"',
+                    '"databases"',
+                    '"grpc_connections"',
+                    '"http_requests"',
+                    '"peer_connections"',
+                    '"sse_connections"',
+                    '"websockets"'
+                  ],
+                arg1: number,
+                returns: void
+              }
+          }
+      }
     bytesIn: Counter
     bytesOut: Counter
     cacheBytes: Gauge
     clockSkew: Gauge
     close: { (): { returns: void } }
     commitIndex: Gauge
-    consumerGroups: { inFlight: Gauge, lag: Gauge, parked: Gauge, redelivered: Counter, skipped: Counter }
+    consumerGroups:
+      {
+        backlog: Gauge,
+        backlogAge: Gauge,
+        inFlight: Gauge,
+        lag: Gauge,
+        parked: Gauge,
+        redelivered: Counter,
+        skipped: Counter,
+        uncounted: Gauge
+      }
     damageFound: Counter
     deadLetters: Counter
     diskBallastBytes: Gauge
@@ -117,6 +194,7 @@ exports:
                         '"heartbeat"',
                         '"read-index-request"',
                         '"read-index-response"',
+                        '"replica-notice"',
                         '"snapshot-result"',
                         '"snapshot"',
                         '"timeout-now"',
@@ -145,6 +223,7 @@ exports:
                         '"heartbeat"',
                         '"read-index-request"',
                         '"read-index-response"',
+                        '"replica-notice"',
                         '"snapshot-result"',
                         '"snapshot"',
                         '"timeout-now"',
@@ -158,7 +237,7 @@ exports:
           }
       }
     newBeginnings: Counter
-    onCollect: { (): { arg0: { (): { returns: void } }, returns: void } }
+    onCollect: { (): { arg0: { (): { returns: unknown } }, returns: void } }
     outcomesUnknown: Counter
     peerLinks:
       {
@@ -168,6 +247,7 @@ exports:
     persistRecords: Histogram
     persistSeconds: Histogram
     produceStreams: Gauge
+    quarantinedReplicas: Gauge
     quiescedGroups: Gauge
     quietGroups: Gauge
     raftGroups: Gauge
@@ -239,7 +319,10 @@ exports:
               }
           }
       }
+    replicaQuarantines: Counter
     replicationLag: Gauge
+    scheduledEvents: Gauge
+    scheduledRemoved: Counter
     scrubbedBytes: Counter
     segmentsRepaired: Counter
     streamBytes: Gauge
@@ -269,6 +352,7 @@ exports:
       '"metrics-public"',
       '"metrics-streams"',
       '"min-free-space"',
+      '"no-console"',
       '"peer-addr"',
       '"port"',
       '"rate-limit"',
@@ -322,6 +406,7 @@ exports:
         '"metrics-public"',
         '"metrics-streams"',
         '"min-free-space"',
+        '"no-console"',
         '"peer-addr"',
         '"port"',
         '"rate-limit"',
@@ -346,13 +431,89 @@ exports:
             appendSeconds: Histogram,
             appliedIndex: Gauge,
             batchesIn: Counter,
+            budgetLimit:
+              {
+                set:
+                  {
+                    ():
+                      {
+                        arg0:
+                          [
+                            '"append_bytes"',
+                            '"databases"',
+                            '"grpc_connections"',
+                            '"http_requests"',
+                            '"peer_connections"',
+                            '"sse_connections"',
+                            '"websockets"'
+                          ],
+                        arg1: number,
+                        returns: void
+                      }
+                  }
+              },
+            budgetRefusals:
+              {
+                inc:
+                  {
+                    ():
+                      {
+                        arg0:
+                          {
+                            budget:
+                              [
+                                '"append_bytes"',
+                                '"databases"',
+                                '"grpc_connections"',
+                                '"http_requests"',
+                                '"peer_connections"',
+                                '"sse_connections"',
+                                '"websockets"'
+                              ]
+                          },
+                        arg1?: number,
+                        returns: void
+                      }
+                  }
+              },
+            budgetUsed:
+              {
+                set:
+                  {
+                    ():
+                      {
+                        arg0:
+                          [
+                            '"append_bytes"',
+                            '"databases"',
+                            '"grpc_connections"',
+                            '"http_requests"',
+                            '"peer_connections"',
+                            '"sse_connections"',
+                            '"websockets"'
+                          ],
+                        arg1: number,
+                        returns: void
+                      }
+                  }
+              },
             bytesIn: Counter,
             bytesOut: Counter,
             cacheBytes: Gauge,
             clockSkew: Gauge,
             close: { (): { returns: void } },
             commitIndex: Gauge,
-            consumerGroups: { inFlight: Gauge, lag: Gauge, parked: Gauge, redelivered: Counter, skipped: Counter },
+            consumerGroups:
+              {
+                backlog: Gauge,
+                backlogAge: Gauge,
+                inFlight: Gauge,
+                lag: Gauge,
+                parked: Gauge,
+                redelivered: Counter,
+                skipped: Counter,
+                uncounted: Gauge
+              },
             damageFound: Counter,
             deadLetters: Counter,
             diskBallastBytes: Gauge,
@@ -404,6 +565,7 @@ exports:
                                 '"heartbeat"',
                                 '"read-index-request"',
                                 '"read-index-response"',
+                                '"replica-notice"',
                                 '"snapshot-result"',
                                 '"snapshot"',
                                 '"timeout-now"',
@@ -432,6 +594,7 @@ exports:
                                 '"heartbeat"',
                                 '"read-index-request"',
                                 '"read-index-response"',
+                                '"replica-notice"',
                                 '"snapshot-result"',
                                 '"snapshot"',
                                 '"timeout-now"',
@@ -445,7 +608,7 @@ exports:
                   }
               },
             newBeginnings: Counter,
-            onCollect: { (): { arg0: { (): { returns: void } }, returns: void } },
+            onCollect: { (): { arg0: { (): { returns: unknown } }, returns: void } },
             outcomesUnknown: Counter,
             peerLinks:
               {
@@ -455,6 +618,7 @@ exports:
             persistRecords: Histogram,
             persistSeconds: Histogram,
             produceStreams: Gauge,
+            quarantinedReplicas: Gauge,
             quiescedGroups: Gauge,
             quietGroups: Gauge,
             raftGroups: Gauge,
@@ -526,7 +690,10 @@ exports:
                       }
                   }
               },
+            replicaQuarantines: Counter,
             replicationLag: Gauge,
+            scheduledEvents: Gauge,
+            scheduledRemoved: Counter,
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
@@ -562,6 +729,7 @@ exports:
             '"metrics-public"',
             '"metrics-streams"',
             '"min-free-space"',
+            '"no-console"',
             '"peer-addr"',
             '"port"',
             '"rate-limit"',
@@ -599,7 +767,8 @@ exports:
                     Tuple<6>: '"cluster-key"'
                   },
                 parseContexts: { (): { arg0: string, returns: $Contexts } },
-                withCurrentContext: { (): { arg0: string, arg1: string, returns: string } }
+                withCurrentContext: { (): { arg0: string, arg1: string, returns: string } },
+                withoutContext: { (): { arg0: string, arg1: string, returns: string } }
               }
           }
       }
@@ -632,6 +801,7 @@ exports:
             '"metrics-public"',
             '"metrics-streams"',
             '"min-free-space"',
+            '"no-console"',
             '"peer-addr"',
             '"port"',
             '"rate-limit"',
@@ -667,13 +837,89 @@ exports:
             appendSeconds: Histogram,
             appliedIndex: Gauge,
             batchesIn: Counter,
+            budgetLimit:
+              {
+                set:
+                  {
+                    ():
+                      {
+                        arg0:
+                          [
+                            '"append_bytes"',
+                            '"databases"',
+                            '"grpc_connections"',
+                            '"http_requests"',
+                            '"peer_connections"',
+                            '"sse_connections"',
+                            '"websockets"'
+                          ],
+                        arg1: number,
+                        returns: void
+                      }
+                  }
+              },
+            budgetRefusals:
+              {
+                inc:
+                  {
+                    ():
+                      {
+                        arg0:
+                          {
+                            budget:
+                              [
+                                '"append_bytes"',
+                                '"databases"',
+                                '"grpc_connections"',
+                                '"http_requests"',
+                                '"peer_connections"',
+                                '"sse_connections"',
+                                '"websockets"'
+                              ]
+                          },
+                        arg1?: number,
+                        returns: void
+                      }
+                  }
+              },
+            budgetUsed:
+              {
+                set:
+                  {
+                    ():
+                      {
+                        arg0:
+                          [
+                            '"append_bytes"',
+                            '"databases"',
+                            '"grpc_connections"',
+                            '"http_requests"',
+                            '"peer_connections"',
+                            '"sse_connections"',
+                            '"websockets"'
+                          ],
+                        arg1: number,
+                        returns: void
+                      }
+                  }
+              },
             bytesIn: Counter,
             bytesOut: Counter,
             cacheBytes: Gauge,
             clockSkew: Gauge,
             close: { (): { returns: void } },
             commitIndex: Gauge,
-            consumerGroups: { inFlight: Gauge, lag: Gauge, parked: Gauge, redelivered: Counter, skipped: Counter },
+            consumerGroups:
+              {
+                backlog: Gauge,
+                backlogAge: Gauge,
+                inFlight: Gauge,
+                lag: Gauge,
+                parked: Gauge,
+                redelivered: Counter,
+                skipped: Counter,
+                uncounted: Gauge
+              },
             damageFound: Counter,
             deadLetters: Counter,
             diskBallastBytes: Gauge,
@@ -725,6 +971,7 @@ exports:
                                 '"heartbeat"',
                                 '"read-index-request"',
                                 '"read-index-response"',
+                                '"replica-notice"',
                                 '"snapshot-result"',
                                 '"snapshot"',
                                 '"timeout-now"',
@@ -753,6 +1000,7 @@ exports:
                                 '"heartbeat"',
                                 '"read-index-request"',
                                 '"read-index-response"',
+                                '"replica-notice"',
                                 '"snapshot-result"',
                                 '"snapshot"',
                                 '"timeout-now"',
@@ -766,7 +1014,7 @@ exports:
                   }
               },
             newBeginnings: Counter,
-            onCollect: { (): { arg0: { (): { returns: void } }, returns: void } },
+            onCollect: { (): { arg0: { (): { returns: unknown } }, returns: void } },
             outcomesUnknown: Counter,
             peerLinks:
               {
@@ -776,6 +1024,7 @@ exports:
             persistRecords: Histogram,
             persistSeconds: Histogram,
             produceStreams: Gauge,
+            quarantinedReplicas: Gauge,
             quiescedGroups: Gauge,
             quietGroups: Gauge,
             raftGroups: Gauge,
@@ -847,7 +1096,10 @@ exports:
                       }
                   }
               },
+            replicaQuarantines: Counter,
             replicationLag: Gauge,
+            scheduledEvents: Gauge,
+            scheduledRemoved: Counter,
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
@@ -872,11 +1124,13 @@ exports:
   flotilla/client type AccountInfo: $AccountInfo
   flotilla/client type Action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
   flotilla/client type Aggregate: $Aggregate
+  flotilla/client type AggregateOptions: $AggregateOptions
   flotilla/client type AggregateScope: $AggregateScope
   flotilla/client type AppendConditions: $AppendConditions
   flotilla/client type AppendOptions: $AppendOptions
   flotilla/client type BalanceOptions: $BalanceOptions
   flotilla/client type CallOptions: $CallOptions
+  flotilla/client type CatalogueCopy: $CatalogueCopy
   flotilla/client type Channel: $Channel
   flotilla/client type ChannelInfo: $ChannelInfo
   flotilla/client type ClientOptions: $ClientOptions
@@ -956,6 +1210,7 @@ exports:
   flotilla/client type ParkedOptions: $ParkedOptions
   flotilla/client type Permission: $Permission
   flotilla/client type Producer: $Producer
+  flotilla/client type QuarantinedReplica: $QuarantinedReplica
   flotilla/client type ReadOptions: $ReadOptions
   flotilla/client type ReadStarted: $ReadStarted
   flotilla/client type Receipt: $Receipt
@@ -966,6 +1221,7 @@ exports:
   flotilla/client type Role: [ '"admin"', '"consumer"', '"monitor"', '"producer"' ]
   flotilla/client type RotationOptions: $RotationOptions
   flotilla/client type RunOptions: $RunOptions
+  flotilla/client type ScheduledOptions: $ScheduledOptions
   flotilla/client type SecretOptions: $SecretOptions
   flotilla/client type StandardSchema: $StandardSchema
   flotilla/client type StreamChanges: $StreamChanges
@@ -1059,6 +1315,8 @@ exports:
   flotilla/offline type BackupOptions: $BackupOptions
   flotilla/offline type BackupRun: $BackupRun
   flotilla/offline type BackupSummary: $BackupSummary
+  flotilla/offline type CatalogueListing: $CatalogueListing
+  flotilla/offline type ClusterBackupSummary: $ClusterBackupSummary
   flotilla/offline type Damage: $Damage
   flotilla/offline type DumpEnd: $DumpEnd
   flotilla/offline type DumpOptions: $DumpOptions
@@ -1068,11 +1326,16 @@ exports:
   flotilla/offline type InspectedNode: $InspectedNode
   flotilla/offline type InspectedSegment: $InspectedSegment
   flotilla/offline type Remedy: $Remedy
+  flotilla/offline type Repair: $Repair
+  flotilla/offline type RepairOptions: $RepairOptions
   flotilla/offline type RestorePoint: $RestorePoint
   flotilla/offline type Restored: $Restored
   flotilla/offline type RestoredLog: $RestoredLog
+  flotilla/offline type SalvageOptions: $SalvageOptions
+  flotilla/offline type SalvagedStream: $SalvagedStream
   flotilla/offline type StoppedNodeAddress: $StoppedNodeAddress
   flotilla/offline type StreamBackup: $StreamBackup
+  flotilla/offline type StreamLoss: $StreamLoss
   flotilla/offline type SurvivingStream: $SurvivingStream
   flotilla/offline type Survivor: $Survivor
   flotilla/offline type Verification: $Verification
@@ -1083,16 +1346,32 @@ exports:
     (): { arg0: $BackupAllOptions, returns: { AsyncGenerator<0>: $StreamBackup } }
   flotilla/offline value backupsIn:
     (): { arg0: string, returns: { Promise<0>: [ undefined, { Array<0>: { path: string, replicas: number } } ] } }
+  flotilla/offline value describeClusterBackup:
+    (): { arg0: string, returns: { Promise<0>: [ $ClusterBackupSummary, undefined ] } }
   flotilla/offline value dumpNode:
     (): { arg0: $DumpOptions, arg1: $DumpSink, returns: { Promise<0>: $DumpedEnd } }
   flotilla/offline value inspectNode:
     (): { arg0: $StoppedNodeAddress, returns: { Promise<0>: $InspectedNode } }
   flotilla/offline value inspectSurvivor:
     (): { arg0: $SurvivorOptions, returns: { Promise<0>: $Survivor } }
+  flotilla/offline value isLossless:
+    (): { arg0: $StreamLoss, returns: boolean }
+  flotilla/offline value listForBackup:
+    ():
+      {
+        arg0:
+          {
+            readCatalogue: { (): { arg0?: $CallOptions, returns: { Promise<0>: $CatalogueCopy } } },
+            streams: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
+          },
+        returns: { Promise<0>: $CatalogueListing }
+      }
   flotilla/offline value nodesIn:
     (): { arg0: string, returns: { Promise<0>: { Array<0>: number } } }
   flotilla/offline value recoverSurvivor:
     (): { arg0: $SurvivorOptions, arg1?: string, returns: { Promise<0>: $Survivor } }
+  flotilla/offline value repairNode:
+    (): { arg0: $RepairOptions, returns: { Promise<0>: $Repair } }
   flotilla/offline value requireReached:
     (): { arg0: [ $DumpEnd, undefined ], arg1: number, returns: void }
   flotilla/offline value requireSameActor:
@@ -1101,6 +1380,8 @@ exports:
     (): { arg0: $RestoreOptions, returns: { Promise<0>: $Restored } }
   flotilla/offline value restoreInto:
     (): { arg0: $RestoreIntoOptions, returns: { Promise<0>: $RestoredLog } }
+  flotilla/offline value salvageStream:
+    (): { arg0: $SalvageOptions, returns: { Promise<0>: $SalvagedStream } }
   flotilla/offline value verifyBackup:
     ():
       {
@@ -1139,7 +1420,7 @@ types:
     apiKey?: string
     ca?: string
     identity?: $Identity
-    token?: string
+    token?: [ string, { (): { returns: [ string, { Promise<0>: string } ] } } ]
   $AccessUseCases:
     (class): "true"
     apiKey: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: $ApiKey } } }
@@ -1168,6 +1449,9 @@ types:
   $AccountOptions:
     rateLimits?: { Array<0>: string }
     signal?: AbortSignal
+  $ActivityUseCases:
+    (class): "true"
+    get: { (): { arg0: $Caller, returns: { Promise<0>: $ClusterActivity } } }
   $Address:
     host: string
     port: number
@@ -1183,6 +1467,9 @@ types:
           }
       }
     read: { (): { arg0?: $CallOptions, returns: { Promise<0>: generic } } }
+  $AggregateOptions:
+    clone?: { (): { arg0: generic, returns: generic } }
+    history?: [ '"complete"', '"partial"' ]
   $AggregateScope:
     - string
     - { glob: [ string, { Array<0>: string } ] }
@@ -1208,6 +1495,12 @@ types:
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
     expectNone?: [ string, { Array<0>: string } ]
     signal?: AbortSignal
+  $AppendWindow:
+    (class): "true"
+    limit: number
+    requireRoom: { (): { arg0: unknown, returns: void } }
+    track: { (): { arg0: unknown, arg1: number, arg2: { Promise<0>: generic }, returns: { Promise<0>: generic } } }
+    used: number
   $AttemptReport:
     attempt: $WebhookAttempt_2
     pausedFor?: string
@@ -1216,6 +1509,7 @@ types:
     name: string
     stream: string
   $BackupAllOptions:
+    catalogue?: $CatalogueCopy
     directory: string
     streams: { Array<0>: $StreamSummary }
     withClientOf:
@@ -1291,6 +1585,19 @@ types:
     principal: string
     rateLimits?: { Array<0>: $RateLimit }
     via?: number
+  $CancelRequest:
+    id: string
+    incarnation?: string
+    stream: string
+  $CatalogueBackup:
+    (class): "true"
+    read: { (): { arg0: $Caller, returns: { Promise<0>: $CatalogueCopy } } }
+  $CatalogueCopy:
+    accounts: { apiKeys: { Array<0>: object }, users: { Array<0>: object } }
+    clusterId: string
+    confirmed: boolean
+    index: number
+    streams: { Array<0>: $CopiedStream }
   $CatalogueEntry:
     group: number
     incarnation: string
@@ -1298,6 +1605,10 @@ types:
     name: string
     placement?: $Placement
     restoredBy?: number
+  $CatalogueListing:
+    catalogue?: $CatalogueCopy
+    omission?: string
+    streams: { Array<0>: $StreamSummary }
   $ChangeOptions:
     signal?: AbortSignal
     user?: string
@@ -1346,7 +1657,27 @@ types:
     onUnknown?: [ '"fail"', '"retry"' ]
     stream?: string
     timeoutMs?: number
-    token?: string
+    token?: [ string, { (): { returns: [ string, { Promise<0>: string } ] } } ]
+  $ClusterActivity:
+    nodes:
+      {
+        Array<0>:
+          {
+            actorId: number,
+            appendLatency: { Array<0>: { count: number, maxUs: [ "null", number ] } },
+            diskFreeBytes: number,
+            diskMinFreeBytes: number,
+            eventsIn: number,
+            eventsOut: number,
+            replicaLag: number,
+            uptimeMs: number
+          }
+      }
+    unavailableStreams: { count: number, names: { Array<0>: string } }
+  $ClusterBackupSummary:
+    accounts: [ "null", { apiKeys: number, takenAt: string, users: number } ]
+    confirmed: boolean
+    missingStreams: { Array<0>: string }
   $ClusterStatus:
     activeVersion: number
     actor: number
@@ -1403,6 +1734,7 @@ types:
         metrics-public?: [ string, "true", { Array<0>: string } ],
         metrics-streams?: [ string, "true", { Array<0>: string } ],
         min-free-space?: [ string, "true", { Array<0>: string } ],
+        no-console?: [ string, "true", { Array<0>: string } ],
         peer-addr?: [ string, "true", { Array<0>: string } ],
         port?: [ string, "true", { Array<0>: string } ],
         rate-limit?: [ string, "true", { Array<0>: string } ],
@@ -1418,7 +1750,7 @@ types:
     readFile: { (): { arg0: string, returns: string } }
   $Configuration:
     learners: { Array<0>: number }
-    members?: { Array<0>: $Seat }
+    members?: { Array<0>: $ReplicaSeat }
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
   $ConsumerGroup:
@@ -1431,8 +1763,10 @@ types:
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     name: string
     parked: { (): { arg0?: $ParkedOptions, returns: { AsyncGenerator<0>: $ParkedEvent } } }
+    pause: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     replayParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
     reset: { (): { arg0: $GroupStart, arg1?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    resume: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     run:
       {
         ():
@@ -1472,6 +1806,12 @@ types:
         Map<1>: { Map<0>: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ], Map<1>: string }
       }
     current: [ string, undefined ]
+  $CopiedStream:
+    actorIds: { Array<0>: number }
+    incarnation: string
+    initialSettings?: object
+    name: string
+    wantedReplicas?: number
   $CopyPart:
     - { checkpointBytes: number, kind: '"start"', replicas: number, stream: string }
     - { kind: '"checkpoint"', piece: Uint8Array }
@@ -1497,7 +1837,11 @@ types:
   $DatabaseEntry:
     bytes: Uint8Array
     index: number
+  $DatabaseFault:
+    isInTable: boolean
+    problem: string
   $DatabaseOptions:
+    mayMerge?: boolean
     required?: $IndexRange
     writeBufferBytes: number
   $DatabaseReader:
@@ -1512,11 +1856,14 @@ types:
     park: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     respond: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     retry: { (): { arg0?: $RetryOptions, returns: { Promise<0>: void } } }
+    signal: AbortSignal
   $Delivery_2:
     attempt: number
     event: $Event_2
     id: number
   $Disk:
+    budget?: $DiskBudget
+    checkDatabase?: { (): { arg0: string, arg1: $IndexRange, returns: { Promise<0>: [ $DatabaseFault, undefined ] } } }
     createDatabase: { (): { arg0: string, arg1: $DatabaseOptions, returns: { Promise<0>: $DiskDatabase } } }
     databaseIsEmpty: { (): { arg0: string, returns: { Promise<0>: boolean } } }
     isOfHost?: boolean
@@ -1530,6 +1877,10 @@ types:
     rename: { (): { arg0: string, arg1: string, returns: { Promise<0>: void } } }
     syncDirectory: { (): { arg0: string, returns: { Promise<0>: void } } }
     writeFile: { (): { arg0: string, arg1: Uint8Array, returns: { Promise<0>: void } } }
+  $DiskBudget:
+    databases: internal
+    indexFiles: number
+    replicaFiles: internal
   $DiskDatabase:
     close: { (): { returns: { Promise<0>: void } } }
     read: { (): { arg0: number, arg1: number, arg2: number, returns: { Promise<0>: { Array<0>: Uint8Array } } } }
@@ -1562,6 +1913,7 @@ types:
     contentType: [ string, undefined ]
     counter: number
     data: Uint8Array
+    deliverAt: [ Date, undefined ]
     durable: boolean
     id: string
     json: { (): { returns: unknown } }
@@ -1585,6 +1937,8 @@ types:
   $EventInput:
     contentType?: string
     data?: [ Uint8Array, "null", number, object, string, boolean ]
+    delayMs?: number
+    deliverAt?: [ Date, number, string ]
     metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
     namespace: string
     parentId?: string
@@ -1598,6 +1952,7 @@ types:
     contentType?: string
     data?: string
     dataBase64?: string
+    deliverAt?: string
     id: string
     metadata?: { "[key]": string }
     namespace: string
@@ -1634,6 +1989,7 @@ types:
   $Event_2:
     contentType: string
     data: Uint8Array
+    deliverAt?: number
     id: $EventId
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
@@ -1668,11 +2024,13 @@ types:
             arg0: $AggregateScope,
             arg1: generic,
             arg2: { (): { arg0: generic, arg1: $Event, returns: generic } },
+            arg3?: { (of): $AggregateOptions, <0>: generic },
             returns: { (of): $Aggregate, <0>: generic, <1>: $Event, <2>: $EventInput }
           }
       }
     append: { (): { arg0: { Array<0>: $EventInput }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
+    cancelScheduled: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     channel: { (): { arg0: string, returns: $Channel } }
     channels: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
     close: { (): { returns: { Promise<0>: void } } }
@@ -1708,6 +2066,7 @@ types:
     publish: { (): { arg0: { Array<0>: $EventInput }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
     read: { (): { arg0?: $ReadOptions, returns: $EventIterator } }
     readBatches: { (): { arg0?: $ReadOptions, returns: { AsyncGenerator<0>: { Array<0>: $Event } } } }
+    readCatalogue: { (): { arg0?: $CallOptions, returns: { Promise<0>: $CatalogueCopy } } }
     readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } }
     removeMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     respond:
@@ -1715,6 +2074,7 @@ types:
         (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
       }
     restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
+    scheduled: { (): { arg0?: $ScheduledOptions, returns: { AsyncGenerator<0>: $Event } } }
     setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
@@ -1743,11 +2103,11 @@ types:
                 onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
-                since?: [ Date, number ],
+                since?: [ Date, number, string ],
                 startAfter?: string,
                 startAt?: string,
                 type?: [ string, { Array<0>: string } ],
-                until?: [ Date, number ],
+                until?: [ Date, number, string ],
                 where?: [ string, { Array<0>: string } ]
               },
             returns: $EventIterator
@@ -1822,6 +2182,10 @@ types:
   $GroupInfo:
     ackTimeoutMs: number
     acknowledged: number
+    backlog: number
+    backlogAgeMs: number
+    backlogComplete: boolean
+    backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
     exclude: { Array<0>: string }
@@ -1837,18 +2201,24 @@ types:
     name: string
     order: [ '"all"', '"namespace"', '"none"' ]
     parked: number
+    paused: boolean
     redelivered: number
     skipped: number
     type: { Array<0>: string }
     where: { Array<0>: string }
   $GroupInfo_2:
     acknowledged: number
+    backlog?: number
+    backlogAgeMs?: number
+    backlogComplete?: boolean
+    backlogCountedThrough?: number
     generation: number
     inFlight: number
     lag: number
     members: { Array<0>: { address: string, inFlight: number } }
     name: string
     parked: number
+    paused?: boolean
     position: number
     redelivered: number
     settings: $GroupSettings
@@ -1870,7 +2240,7 @@ types:
     maxInFlight?: number
     maxInFlightPerMember?: number
     order?: [ '"all"', '"namespace"', '"none"' ]
-    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ]
+    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
     type?: [ string, { Array<0>: string } ]
     where?: [ string, { Array<0>: string } ]
   $GroupReset:
@@ -1890,7 +2260,7 @@ types:
     - '"beginning"'
     - '"end"'
     - { after: string }
-    - { since: [ Date, number ] }
+    - { since: [ Date, number, string ] }
   $GroupStart_2:
     - '"beginning"'
     - '"end"'
@@ -1917,6 +2287,7 @@ types:
             returns: { AsyncGenerator<0>: { Array<0>: $ParkedEvent_2 } }
           }
       }
+    pause: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
     pull:
       {
         ():
@@ -1929,6 +2300,7 @@ types:
       }
     replay: { (): { arg0: $Caller, arg1: $UnparkRequest, arg2?: AbortSignal, returns: { Promise<0>: number } } }
     reset: { (): { arg0: $Caller, arg1: $GroupReset, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
+    resume: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
     settle:
       {
         ():
@@ -1937,7 +2309,9 @@ types:
             arg1:
               {
                 acknowledged: { Array<0>: number },
+                cancelsCredit?: boolean,
                 extended: { Array<0>: number },
+                held?: { Array<0>: number },
                 name: string,
                 refused: { Array<0>: $Refusal },
                 report?: $AttemptReport,
@@ -2011,8 +2385,10 @@ types:
     (class): "true"
     drain: { (): { arg0: $FlotillaError, returns: { Promise<0>: void } } }
     passOn: { (): { arg0: $NewBatch, returns: $PassedOnBatch } }
+    propose: { (): { arg0: $Caller, arg1: internal, arg2: $SubmittedBatch, returns: { Promise<0>: $Proposed } } }
     receiptFor: { (): { arg0: internal, arg1: $PackedBody, arg2: $Proposed, returns: { Promise<0>: $Receipt_2 } } }
     requireOpen: { (): { returns: void } }
+    requireRoom: { (): { arg0: internal, arg1: $NewBatch, returns: void } }
     settled: { (): { returns: { Promise<0>: void } } }
     take: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
     takeNonDurable: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: $PackedBody } }
@@ -2025,11 +2401,13 @@ types:
             returns: { Promise<0>: void }
           }
       }
+    window: $AppendWindow
   $JoinRequest:
     group: string
     incarnation?: string
     leaderOnly?: boolean
     stream: string
+    tracksLeases?: boolean
   $LogCopy:
     checkpoint: Uint8Array
     records: { (): { returns: { AsyncIterable<0>: { Array<0>: { bytes: Uint8Array } } } } }
@@ -2145,6 +2523,7 @@ types:
   $LoopOptions:
     prefetch?: number
     signal?: AbortSignal
+    stopTimeoutMs?: number
   $LostStream:
     actorIds: { Array<0>: number }
     stream: string
@@ -2160,8 +2539,10 @@ types:
     address: string
     instance: string
   $MemberAnswer:
+    - { ackTimeoutMs: number, kind: '"changed"' }
     - { deliveries: { Array<0>: $Delivery_2 }, kind: '"deliveries"' }
-    - { group: $GroupInfo_2, incarnation: string, kind: '"joined"' }
+    - { group: $GroupInfo_2, incarnation: string, kind: '"joined"', tracksLeases?: boolean }
+    - { ids: { Array<0>: number }, kind: '"expired"' }
     - { kind: '"settled"', outcome: [ $FlotillaError, $Receipt_2, undefined ], requestId: string }
   $MemberRequest:
     credit: number
@@ -2227,6 +2608,8 @@ types:
   $NewEvent:
     contentType?: string
     data: Uint8Array
+    delayMs?: number
+    deliverAt?: number
     metadata?: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId?: $EventId
@@ -2282,6 +2665,7 @@ types:
     lastIndex: number
     leaderlessStreams: number
     ledStreams: number
+    quarantinedReplicas?: { Array<0>: $QuarantinedReplica }
     reachable: boolean
     role: [ '"candidate"', '"follower"', '"leader"', '"learner"', undefined ]
     storedBytes: number
@@ -2298,6 +2682,7 @@ types:
     lastIndex: number
     leaderlessStreams: number
     ledStreams: number
+    quarantinedReplicas: { Array<0>: $QuarantinedReplica_2 }
     reachable: boolean
     role: $NodeRole
     storedBytes: number
@@ -2307,6 +2692,7 @@ types:
   $NonDurableEvent:
     contentType: string
     data: Uint8Array
+    deliverAt?: number
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId: $EventId
@@ -2316,6 +2702,7 @@ types:
     contentType?: string
     data?: string
     dataBase64?: string
+    deliverAt?: string
     durable: "false"
     metadata?: { "[key]": string }
     namespace: string
@@ -2331,7 +2718,9 @@ types:
   $NumberedSettlement:
     acknowledged: { Array<0>: number }
     batch: [ $NewBatch, undefined ]
+    cancelsCredit?: boolean
     extended: { Array<0>: number }
+    held?: { Array<0>: number }
     refused: { Array<0>: $Refusal }
     report?: $AttemptReport
     requestId: string
@@ -2436,6 +2825,20 @@ types:
     firstCounter: number
     index: number
     term: number
+  $QuarantinedReplica:
+    group: number
+    path: string
+    reason: string
+    sinceMs: number
+    state: string
+    stream: string
+  $QuarantinedReplica_2:
+    group: number
+    path: string
+    reason: string
+    sinceMs: number
+    state: string
+    stream: string
   $RateLimit:
     action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
     amount: number
@@ -2460,12 +2863,12 @@ types:
     onReconnect?: { (): { arg0: $FlotillaError, returns: void } }
     onStarted?: { (): { arg0: $ReadStarted, returns: void } }
     signal?: AbortSignal
-    since?: [ Date, number ]
+    since?: [ Date, number, string ]
     startAfter?: string
     startAt?: string
     tail?: boolean
     type?: [ string, { Array<0>: string } ]
-    until?: [ Date, number ]
+    until?: [ Date, number, string ]
     where?: [ string, { Array<0>: string } ]
   $ReadPart:
     - $ReadStarted_2
@@ -2503,6 +2906,7 @@ types:
   $ReadStarted_2:
     confirmed: boolean
     endId: [ $EventId, undefined ]
+    firstCounter?: number
     incarnation: string
     kind: '"started"'
   $Receipt:
@@ -2532,7 +2936,9 @@ types:
     logIndex: number
     term: number
   $Refusal:
+    error?: string
     id: number
+    isReleased?: boolean
     parkedFor?: string
     retryMs?: number
   $RelayOptions:
@@ -2554,11 +2960,28 @@ types:
     ask: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3?: AbortSignal, returns: { Promise<0>: unknown } } }
     open: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3: $RelayOptions, returns: $PassedOn } }
   $Remedy: [ '"refetch"', '"replace"', '"start"' ]
+  $Repair:
+    directory: string
+    found: [ '"corrupt"', '"intact"', '"interrupted"' ]
+    isCatalogueComplete: boolean
+    lostStreams: { Array<0>: string }
+    replacedDirectory?: string
+    streams: { Array<0>: { lastCounter: number, loss: $StreamLoss, stream: string } }
+  $RepairOptions:
+    actor: number
+    dataDir: string
+    disk?: $Disk
+    dryRun?: boolean
+    from?: { Array<0>: string }
   $Replica:
     actorId: number
     lag: [ "null", number ]
     leader: boolean
     voter: boolean
+  $ReplicaSeat:
+    actor: number
+    instance: string
+    replica?: number
   $Replica_2:
     actorId: number
     lag: number
@@ -2597,6 +3020,7 @@ types:
     restoreLog: { (): { arg0: $Caller, arg1: $CopySource, arg2: AbortSignal, returns: { Promise<0>: $CatalogueEntry } } }
   $Restored:
     backup: $BackupSummary
+    cluster?: $ClusterBackupSummary
     clusterId: string
     directory: string
     firstCounter: number
@@ -2622,6 +3046,7 @@ types:
     concurrency?: number
     onFailure?: { (): { arg0: unknown, arg1: { (of): $Delivery, <0>: generic, <1>: generic }, returns: void } }
     signal?: AbortSignal
+    stopTimeoutMs?: number
   $RunningNode:
     actor: number
     address: string
@@ -2632,6 +3057,37 @@ types:
     stop: { (): { arg0: string, returns: { Promise<0>: void } } }
     stopped: { Promise<0>: { error?: unknown } }
     streams: [ internal, undefined ]
+  $SalvageOptions:
+    actor: number
+    backupDirectory?: string
+    dataDir: string
+    from?: { Array<0>: string }
+    onEvents?: { (): { arg0: { Array<0>: $EventJson }, returns: { Promise<0>: boolean } } }
+    stream: [ number, string ]
+  $SalvagedStream:
+    events: number
+    firstCounter: number
+    lastCounter: number
+    loss: $StreamLoss
+    source: string
+    stream: string
+  $ScheduleRequest:
+    after?: string
+    globs?: { Array<0>: string }
+    limit?: number
+    stream: string
+  $ScheduleUseCases:
+    (class): "true"
+    cancel: { (): { arg0: $Caller, arg1: $CancelRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    list: { (): { arg0: $Caller, arg1: $ScheduleRequest, arg2?: AbortSignal, returns: { Promise<0>: $ScheduledPage } } }
+  $ScheduledOptions:
+    glob?: [ string, { Array<0>: string } ]
+    limit?: number
+    signal?: AbortSignal
+  $ScheduledPage:
+    events: { Array<0>: $Event_2 }
+    next: [ string, undefined ]
+    total: [ number, undefined ]
   $SchemaIssue:
     message: string
     path?: { Array<0>: [ number, string, symbol, { key: $PropertyKey } ] }
@@ -2651,6 +3107,7 @@ types:
     advertise: $Address
     cacheBytes: number
     clusterKeys: { Array<0>: internal }
+    console: boolean
     corsOrigins: { Array<0>: string }
     dataDirectory: string
     electionTimeoutMs: number
@@ -2681,6 +3138,7 @@ types:
     advertise: $Address
     cacheBytes: number
     clusterKeys?: { Array<0>: internal }
+    console?: boolean
     corsOrigins?: { Array<0>: string }
     dataDirectory: string
     electionTimeoutMs: number
@@ -2717,7 +3175,9 @@ types:
   $Service:
     (class): "true"
     access: $AccessUseCases
+    activity: $ActivityUseCases
     backups: $BackupUseCases
+    catalogueBackup: $CatalogueBackup
     channels: $ChannelUseCases
     cluster: $ClusterUseCases
     events: $EventUseCases
@@ -2725,6 +3185,7 @@ types:
     intake: $Intake
     relayedCalls: $RelayedCalls
     restores: $RestoreUseCases
+    schedule: $ScheduleUseCases
     status: $StatusUseCases
     streams: $StreamUseCases
     tokens: $TokenUseCases
@@ -2819,6 +3280,11 @@ types:
     settings: $StreamSettings_2
     storedBytes: number
     validation: [ $Validation, undefined ]
+  $StreamLoss:
+    isEndKnown: boolean
+    isStateLost: boolean
+    missing: { Array<0>: { firstCounter: number, lastCounter: number } }
+    unreadableEntries: number
   $StreamMove:
     formerLeader: number
     from: { Array<0>: number }
@@ -2881,20 +3347,25 @@ types:
     lastCounter: number
     lastIndex: number
     lastTerm: number
+    loss: $StreamLoss
     others: { Array<0>: { actorId: number, address: string } }
+    source: string
     stream: string
     voters: { Array<0>: number }
   $Survivor:
     actorId: number
     clusterId: string
     directory: string
+    isCatalogueComplete: boolean
     lostStreams: { Array<0>: $LostStream }
     others: { Array<0>: { actorId: number, address: string } }
+    replacedDirectory?: string
     streams: [ undefined, { Array<0>: $SurvivingStream } ]
   $SurvivorOptions:
     actor: number
     dataDir: string
     disk?: $Disk
+    from?: { Array<0>: string }
   $TestOptions:
     furtherGroups?: number
     versions?: $VersionRange
@@ -2953,6 +3424,7 @@ types:
             arg0: generic,
             arg1: generic,
             arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
+            arg3?: { (of): $AggregateOptions, <0>: generic },
             returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic }
           }
       }
@@ -2975,7 +3447,7 @@ types:
                 maxInFlight?: number,
                 maxInFlightPerMember?: number,
                 order?: [ '"all"', '"namespace"', '"none"' ],
-                start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ],
+                start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ],
                 type?: [ string, { Array<0>: string } ],
                 where?: [ string, { Array<0>: string } ]
               },
@@ -3008,12 +3480,12 @@ types:
                 onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
-                since?: [ Date, number ],
+                since?: [ Date, number, string ],
                 startAfter?: string,
                 startAt?: string,
                 tail?: boolean,
                 type?: [ string, { Array<0>: string } ],
-                until?: [ Date, number ],
+                until?: [ Date, number, string ],
                 where?: [ string, { Array<0>: string } ]
               },
             returns: { (of): $TypedEvents, <0>: generic }
@@ -3021,6 +3493,7 @@ types:
       }
   $TypedEvent:
     data: generic
+    deliverAt?: Date
     id: string
     metadata: { Map<0>: string, Map<1>: string }
     namespace: generic
@@ -3044,6 +3517,7 @@ types:
     limit?: number
     signal?: AbortSignal
   $UnparkRequest:
+    copyIds?: { Array<0>: string }
     dryRun?: boolean
     globs?: { Array<0>: string }
     group: string
@@ -3090,11 +3564,16 @@ types:
                 Promise<0>:
                   {
                     acknowledged: number,
+                    backlog: number,
+                    backlogAgeMs: number,
+                    backlogComplete: boolean,
+                    backlogCountedThrough: number,
                     backoffMaxMs: number,
                     backoffMs: number,
                     exclude: { Array<0>: string },
                     format: [ '"cloudevents"', '"json"' ],
                     glob: { Array<0>: string },
+                    headerNames: { Array<0>: string },
                     ignoreCase: boolean,
                     inFlight: number,
                     lag: number,
@@ -3105,12 +3584,14 @@ types:
                     onUndeliverable: [ '"park"', '"pause"' ],
                     order: [ '"all"', '"namespace"', '"none"' ],
                     parked: number,
+                    paused: boolean,
                     pausedFor: string,
                     redelivered: number,
                     secret: string,
                     skipped: number,
                     timeoutMs: number,
                     type: { Array<0>: string },
+                    uniqueIds: boolean,
                     url: string,
                     where: { Array<0>: string }
                   }
@@ -3147,6 +3628,7 @@ types:
     exclude?: [ string, { Array<0>: string } ]
     format?: [ '"cloudevents"', '"json"' ]
     glob?: [ string, { Array<0>: string } ]
+    headers?: { "[key]": string }
     ignoreCase?: boolean
     maxDeliveries?: number
     maxPerMinute?: number
@@ -3155,6 +3637,7 @@ types:
     order?: [ '"all"', '"namespace"', '"none"' ]
     timeoutMs?: number
     type?: [ string, { Array<0>: string } ]
+    uniqueIds?: boolean
     url?: string
     where?: [ string, { Array<0>: string } ]
   $WebhookChanges_2:
@@ -3163,11 +3646,16 @@ types:
     stream: string
   $WebhookInfo:
     acknowledged: number
+    backlog: number
+    backlogAgeMs: number
+    backlogComplete: boolean
+    backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
     exclude: { Array<0>: string }
     format: [ '"cloudevents"', '"json"' ]
     glob: { Array<0>: string }
+    headerNames: { Array<0>: string }
     ignoreCase: boolean
     inFlight: number
     lag: number
@@ -3178,17 +3666,24 @@ types:
     onUndeliverable: [ '"park"', '"pause"' ]
     order: [ '"all"', '"namespace"', '"none"' ]
     parked: number
+    paused: boolean
     pausedFor: string
     redelivered: number
     skipped: number
     timeoutMs: number
     type: { Array<0>: string }
+    uniqueIds: boolean
     url: string
     where: { Array<0>: string }
   $WebhookInfo_2:
     acknowledged: number
+    backlog?: number
+    backlogAgeMs?: number
+    backlogComplete?: boolean
+    backlogCountedThrough?: number
     format: [ '"cloudevents"', '"json"' ]
     generation: number
+    headerNames?: { Array<0>: string }
     inFlight: number
     lag: number
     maxPerMinute: number
@@ -3197,12 +3692,14 @@ types:
     name: string
     onUndeliverable: [ '"park"', '"pause"' ]
     parked: number
+    paused?: boolean
     pausedFor: string
     position: number
     redelivered: number
     settings: $GroupSettings
     skipped: number
     timeoutMs: number
+    uniqueIds?: boolean
     url: string
   $WebhookOptions:
     backoffMaxMs?: number
@@ -3210,6 +3707,7 @@ types:
     exclude?: [ string, { Array<0>: string } ]
     format?: [ '"cloudevents"', '"json"' ]
     glob?: [ string, { Array<0>: string } ]
+    headers?: { "[key]": string }
     ignoreCase?: boolean
     maxDeliveries?: number
     maxPerMinute?: number
@@ -3217,9 +3715,10 @@ types:
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
     secret?: string
-    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number ] } ]
+    start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
     timeoutMs?: number
     type?: [ string, { Array<0>: string } ]
+    uniqueIds?: boolean
     url: string
     where?: [ string, { Array<0>: string } ]
   $WebhookSettings:
@@ -3227,12 +3726,14 @@ types:
     backoffMs?: number
     filter?: $FilterTerms
     format?: [ '"cloudevents"', '"json"' ]
+    headers?: { "[key]": string }
     maxDeliveries?: number
     maxPerMinute?: number
     maxRedirects?: number
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
     timeoutMs?: number
+    uniqueIds?: boolean
     url?: string
   $WebhookUseCases:
     (class): "true"
