@@ -56,37 +56,13 @@ export class Doors {
   /** Decodes large batches before the service sees them. */
   private readonly batches: BatchThread;
 
-  constructor(
-    { config, logging, metrics, space, storage, directory, security }: NodeParts,
-    node: Inside,
-    status: StatusLog | undefined,
-  ) {
+  constructor(parts: NodeParts, node: Inside, status: StatusLog | undefined) {
+    const { config, logging, metrics, directory, security } = parts;
     const limits = { eventDataBytes: config.eventDataBytes };
     const logger = logging.logger('api');
     const auditLog = new AuditLog(logger, status);
     this.config = config;
-    this.service = new Service({
-      streams: {
-        find: (name) => node.findStream(name),
-        seek: (name) => node.seekStream(name),
-        leaderAddress: ({ group }) => node.addressOf(group.leader),
-        memberAddresses: () => node.view().members.map(({ address }) => address),
-      },
-      view: () => node.view(),
-      limits,
-      metrics,
-      space,
-      storage,
-      askNode: askNodeOver(security?.channel),
-      newAllowance: (amount) => new Allowance(amount),
-      tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
-      relay: {
-        connections: processBudget().forwardedConnections,
-        addressOf: (actor) => node.addressOf(actor),
-        open: (to, call, options) => node.requireMember().links.relay(to, call, options),
-      },
-      observer: observerOf(auditLog, status),
-    });
+    this.service = serviceOf(parts, node, observerOf(auditLog, status));
     const protection = security && {
       ...security,
       authenticate: (credentials: Credentials) => node.accounts.authenticate(credentials, security.tokens),
@@ -180,6 +156,32 @@ export class Doors {
 
 function connectionBudget({ budgetRefusals }: NodeParts['metrics']): ConnectionBudgetOptions {
   return { budget: processBudget(), onBudgetExhausted: (budget) => budgetRefusals.inc({ budget }) };
+}
+
+function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver): Service {
+  const { config, metrics, space, storage, security } = parts;
+  return new Service({
+    streams: {
+      find: (name) => node.findStream(name),
+      seek: (name) => node.seekStream(name),
+      leaderAddress: ({ group }) => node.addressOf(group.leader),
+      memberAddresses: () => node.view().members.map(({ address }) => address),
+    },
+    view: () => node.view(),
+    limits: { eventDataBytes: config.eventDataBytes },
+    metrics,
+    space,
+    storage,
+    askNode: askNodeOver(security?.channel),
+    newAllowance: (amount) => new Allowance(amount),
+    tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
+    relay: {
+      connections: processBudget().forwardedConnections,
+      addressOf: (actor) => node.addressOf(actor),
+      open: (to, call, options) => node.requireMember().links.relay(to, call, options),
+    },
+    observer,
+  });
 }
 
 function observerOf(auditLog: AuditLog, status: StatusLog | undefined): ServiceObserver {
