@@ -191,12 +191,15 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
 
 function replicasOf({ group }: Stream): proto.Replica[] {
   const { members, learners } = group.membership;
+  // Until a promotion is committed and has left joint consensus, the stream still depends on its previous voters.
+  const { voters, outgoing } = group.members.committed;
+  const established = outgoing.length > 0 ? outgoing : voters;
   const matched = group.matchIndexes()?.set(group.self, group.commitIndex);
   return members
     .map(({ actor }) => ({
       actorId: actor,
       leader: actor === group.leader,
-      voter: !learners.includes(actor),
+      voter: established.includes(actor) && !learners.includes(actor),
       lag: matched === undefined ? -1 : Math.max(0, group.commitIndex - (matched.get(actor) ?? 0)),
     }))
     .sort((one, other) => one.actorId - other.actorId);
