@@ -84,7 +84,7 @@ export class OutboundStreams {
       delivering,
       handshake,
       () => undefined,
-      (value) => delivering.send({ group: 0, message: { $case: 'proof', value }, more: [] }),
+      (value) => delivering.send({ group: 0, message: { $case: 'proof', value }, more: [], replicas: undefined }),
     );
     if (hello.link === 'bulk')
       this.forwarding = this.openForward(new CallerHandshake(hello, options.key, 'Forward', options.migratedKeys));

@@ -57,7 +57,8 @@ async function intrude(
   call.onHeaders((header) => {
     handshake.takeHeaders(header);
     const value = proof();
-    if (value !== undefined) void call.send({ group: 0, message: { $case: 'proof', value }, more: [] });
+    if (value !== undefined)
+      void call.send({ group: 0, message: { $case: 'proof', value }, more: [], replicas: undefined });
     void call.send(peerMessageToProto({ group: GROUP, message: heartbeat(1), records: [] }));
     void call.send(nodeHeartbeat());
   });

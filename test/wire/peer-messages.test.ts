@@ -187,7 +187,9 @@ test('nonsense with a right checksum in an append is refused by our own error', 
 });
 
 test('an unknown kind of message is refused', () => {
-  assert.throws(() => peerMessageFromProto({ group: 1, message: undefined, more: [] }), { code: 'INVALID_ARGUMENT' });
+  assert.throws(() => peerMessageFromProto({ group: 1, message: undefined, more: [], replicas: undefined }), {
+    code: 'INVALID_ARGUMENT',
+  });
 });
 
 test("a frame carries several requests, in their order, without the node's heartbeats", () => {

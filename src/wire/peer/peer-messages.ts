@@ -14,13 +14,14 @@ export interface PeerMessage {
 type WireMessage = NonNullable<proto.DeliverRequest['message']>;
 
 export function peerMessageToProto({ group, message, records }: PeerMessage): proto.DeliverRequest {
-  const { fromReplica, toReplica } = message;
-  return { group, message: toWire(message, records), more: [], fromReplica, toReplica };
+  const { fromReplica = 0, toReplica = 0 } = message;
+  const replicas = fromReplica === 0 && toReplica === 0 ? undefined : { fromReplica, toReplica };
+  return { group, message: toWire(message, records), more: [], replicas };
 }
 
 /** Says that the sender's node is alive. */
 export function nodeHeartbeat(): proto.DeliverRequest {
-  return { group: 0, message: { $case: 'nodeHeartbeat', value: {} }, more: [] };
+  return { group: 0, message: { $case: 'nodeHeartbeat', value: {} }, more: [], replicas: undefined };
 }
 
 /** Several requests as one, in their order; at least one. */
@@ -60,7 +61,10 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
     case 'snapshot-result':
       return { $case: 'snapshotResult', value: message };
     case 'replica-notice':
-      return { $case: 'replicaNotice', value: message };
+      return {
+        $case: 'replicaNotice',
+        value: { rejected: message.rejected ?? 0, isRejection: message.rejected !== undefined },
+      };
     default:
       return unreachable(message);
   }
@@ -84,8 +88,9 @@ export function peerMessageFromProto(request: proto.DeliverRequest): PeerMessage
   return { group, message: addressed(fromWire(wire), request), records: [] };
 }
 
-function addressed(message: Message, { fromReplica, toReplica }: proto.DeliverRequest): Message {
-  return fromReplica === undefined && toReplica === undefined ? message : { ...message, fromReplica, toReplica };
+function addressed(message: Message, { replicas }: proto.DeliverRequest): Message {
+  if (replicas === undefined) return message;
+  return { ...message, fromReplica: replicas.fromReplica || undefined, toReplica: replicas.toReplica || undefined };
 }
 
 /** What a message of a type consists of; the numbers that arrive are not told apart yet. */
@@ -127,7 +132,10 @@ function fromWire(
     case 'snapshotResult':
       return received('snapshot-result', wire.value);
     case 'replicaNotice':
-      return received('replica-notice', { ...wire.value, term: 0 });
+      return received('replica-notice', {
+        rejected: wire.value.isRejection ? wire.value.rejected : undefined,
+        term: 0,
+      });
     default:
       return unreachable(wire);
   }
@@ -191,8 +199,13 @@ export type ClockMessage =
 export function clockMessageToProto(message: ClockMessage): proto.DeliverRequest {
   const { requestId } = message;
   if (message.type === 'clock-request')
-    return { group: 0, message: { $case: 'clockRequest', value: { requestId } }, more: [] };
-  return { group: 0, message: { $case: 'clockAnswer', value: { requestId, utcMs: message.utcMs } }, more: [] };
+    return { group: 0, message: { $case: 'clockRequest', value: { requestId } }, more: [], replicas: undefined };
+  return {
+    group: 0,
+    message: { $case: 'clockAnswer', value: { requestId, utcMs: message.utcMs } },
+    more: [],
+    replicas: undefined,
+  };
 }
 
 /** The inverse; undefined where it is another message. Throws INVALID_ARGUMENT where the time is none. */

@@ -150,8 +150,14 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
     call.onHeaders((header) => {
       prove(handshake, header);
       const value = forgedProof(findings, handshake);
-      if (value !== undefined) void call.send({ group: 0, message: { $case: 'proof', value }, more: [] });
-      const message = (): proto.DeliverRequest => ({ group: pick([0, 1, 2]), message: anyMessage(pick), more: [] });
+      if (value !== undefined)
+        void call.send({ group: 0, message: { $case: 'proof', value }, more: [], replicas: undefined });
+      const message = (): proto.DeliverRequest => ({
+        group: pick([0, 1, 2]),
+        message: anyMessage(pick),
+        more: [],
+        replicas: undefined,
+      });
       void call.send({ ...message(), more: [message(), message()] });
       call.end();
     });

@@ -91,12 +91,17 @@ export interface DeliverRequest {
     | { $case: "replicaNotice"; value: ReplicaNotice }
     | undefined;
   more: DeliverRequest[];
-  fromReplica?: number | undefined;
-  toReplica?: number | undefined;
+  replicas: ReplicaIds | undefined;
+}
+
+export interface ReplicaIds {
+  fromReplica: number;
+  toReplica: number;
 }
 
 export interface ReplicaNotice {
-  rejected?: number | undefined;
+  rejected: number;
+  isRejection: boolean;
 }
 
 export interface NodeHeartbeat {
@@ -885,7 +890,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
 };
 
 function createBaseDeliverRequest(): DeliverRequest {
-  return { group: 0, message: undefined, more: [], fromReplica: undefined, toReplica: undefined };
+  return { group: 0, message: undefined, more: [], replicas: undefined };
 }
 
 export const DeliverRequest: MessageFns<DeliverRequest> = {
@@ -946,11 +951,8 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
     for (const v of message.more) {
       DeliverRequest.encode(v!, writer.uint32(122).fork()).join();
     }
-    if (message.fromReplica !== undefined) {
-      writer.uint32(160).uint64(message.fromReplica);
-    }
-    if (message.toReplica !== undefined) {
-      writer.uint32(168).uint64(message.toReplica);
+    if (message.replicas !== undefined) {
+      ReplicaIds.encode(message.replicas, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1113,15 +1115,64 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
             continue;
           }
           case 20: {
-            if (tag !== 160) {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.replicas = ReplicaIds.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReplicaIds(): ReplicaIds {
+  return { fromReplica: 0, toReplica: 0 };
+}
+
+export const ReplicaIds: MessageFns<ReplicaIds> = {
+  encode(message: ReplicaIds, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.fromReplica !== 0) {
+      writer.uint32(8).uint64(message.fromReplica);
+    }
+    if (message.toReplica !== 0) {
+      writer.uint32(16).uint64(message.toReplica);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicaIds {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicaIds();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
               break;
             }
 
             message.fromReplica = longToNumber(reader.uint64());
             continue;
           }
-          case 21: {
-            if (tag !== 168) {
+          case 2: {
+            if (tag !== 16) {
               break;
             }
 
@@ -1142,13 +1193,16 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
 };
 
 function createBaseReplicaNotice(): ReplicaNotice {
-  return { rejected: undefined };
+  return { rejected: 0, isRejection: false };
 }
 
 export const ReplicaNotice: MessageFns<ReplicaNotice> = {
   encode(message: ReplicaNotice, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.rejected !== undefined) {
+    if (message.rejected !== 0) {
       writer.uint32(8).uint64(message.rejected);
+    }
+    if (message.isRejection !== false) {
+      writer.uint32(16).bool(message.isRejection);
     }
     return writer;
   },
@@ -1172,6 +1226,14 @@ export const ReplicaNotice: MessageFns<ReplicaNotice> = {
             }
 
             message.rejected = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isRejection = reader.bool();
             continue;
           }
         }
