@@ -31,13 +31,12 @@ test('every call is told that changes what operators look after, makes a copy of
   }
   const calls = told.map(([, { call }]) => String(call).replace(/.*\//, ''));
   assert.deepEqual(calls.sort(), [
-    ...'BalanceStreams ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(
-      ' ',
-    ),
+    ...'BalanceStreams CancelScheduled'.split(' '),
+    ...'ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(' '),
     ...'CreateWebhook DeleteChannel DeleteGroup DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
-    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseWebhook'.split(' '),
-    ...'ReadCatalogue ReadLog RemoveMember'.split(' '),
-    ...'ReplayParked ResetGroup RestoreLog ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
+    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseGroup PauseWebhook'.split(' '),
+    ...'ReadCatalogue ReadLog RemoveMember ReplayParked'.split(' '),
+    ...'ResetGroup RestoreLog ResumeGroup ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
     ...'SetGroup SetPassword SetStream SetWebhook TestWebhook TransferLeadership'.split(' '),
   ]);
 });

@@ -45,6 +45,8 @@ test('the package holds what runs, and nothing else', async () => {
   const files = readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter((path) =>
     statSync(join(installed, path)).isFile(),
   );
-  const strange = files.filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path));
+  const strange = files
+    .filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path))
+    .filter((path) => !/^dist\/console\/(licenses\/.*|[\w-]+\.(css|svg|woff2))$/.test(path));
   assert.deepEqual(strange, []);
 });

@@ -1,21 +1,23 @@
 /** Error messages, unsupported schemas and the limits on effort. */
 import assert from 'node:assert/strict';
-import { createRequire } from 'node:module';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { JsonSchema, SchemaError, type Violation } from '../../src/schema/index.js';
+import { ROOT } from '../support/processes/command-process.js';
 
 const compiled = (schema: unknown): JsonSchema => new JsonSchema(JSON.stringify(schema));
 const violation = (schema: unknown, value: unknown): Violation | undefined => compiled(schema).violation(value);
 
 test('Ajv is loaded with the first schema, and not before', () => {
-  const isLoaded = () => Object.keys(createRequire(import.meta.url).cache).some((file) => file.includes('/ajv/'));
-  assert.equal(isLoaded(), false);
-  assert.equal(
-    violation({ $schema: 'https://json-schema.org/draft/2020-12/schema', $id: 'https://example.com/any' }, 1),
-    undefined,
-  );
-  assert.equal(isLoaded(), true);
+  // Other test files share this process and may have loaded it.
+  const program = `
+    import('./src/schema/index.ts').then(({ JsonSchema }) => {
+      const isLoaded = () => Object.keys(require.cache).some((file) => file.includes('/ajv/'));
+      console.log(JSON.stringify([isLoaded(), new JsonSchema('{"type":"number"}').violation(1), isLoaded()]));
+    })`;
+  const output = execFileSync(process.execPath, ['--import', 'tsx', '-e', program], { cwd: ROOT, encoding: 'utf8' });
+  assert.deepEqual(JSON.parse(output), [false, null, true]);
 });
 
 test('a violation names the place and what must be there', () => {

@@ -78,7 +78,9 @@ test(
             body && { method: 'POST', body: JSON.stringify(body) },
           );
           assert.ok([200, 403, 404, 412].includes(status), `${path}: ${text}`);
-          return text.replaceAll(stream, '').replace(/"(timestamp|incarnation)":"[^"]*"|incarnation=\w+/g, '');
+          return text
+            .replaceAll(stream, '')
+            .replace(/"(timestamp|incarnation)":"[^"]*"|incarnation=\w+|"backlogAgeMs":\d+/g, '');
         };
         assert.equal(await answerOf('rich'), await answerOf('poor'));
         if (path === '/events/1.1/trace')
