@@ -40,10 +40,11 @@ async function main(): Promise<void> {
   );
   if (code !== 'NOT_FOUND') throw new Error(code);
   await greet(client);
-  // @ts-expect-error There is no such option: the types are there, and not any.
-  new FlotillaClient({ nonsense: 1 });
   await client.close();
 }
+
+// @ts-expect-error An unknown option is a type error, which shows that the declarations were found.
+export const neverCalled = () => new FlotillaClient({ nonsense: 1 });
 
 const text: StandardSchema<string> = {
   '~standard': { version: 1, vendor: 'a test', validate: (value) => ({ value: String(value) }) },

@@ -55,7 +55,14 @@ test('the client loads gRPC and little else: no server, no native code', async (
     console.log(JSON.stringify({ packages: [...packages].sort(), native }));`,
   );
   assert.deepEqual(JSON.parse((await run(process.execPath, [path])).stdout), {
-    packages: ['@bufbuild/protobuf', '@grpc/grpc-js', '@js-sdsl/ordered-map', 'flotilla', 'msgpackr'],
+    packages: [
+      '@bufbuild/protobuf',
+      '@grpc/grpc-js',
+      '@js-sdsl/ordered-map',
+      'fastest-levenshtein',
+      'flotilla',
+      'msgpackr',
+    ],
     native: [],
   });
 });
