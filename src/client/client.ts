@@ -1,17 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { proto } from '../wire/index.js';
 import { Access } from './access.js';
-import {
-  createStream,
-  deleteStream,
-  listStreams,
-  type NewStreamOptions,
-  type StreamChanges,
-  type StreamInfo,
-  type StreamSummary,
-  streamChangesToProto,
-  streamInfoFrom,
-} from './admin.js';
+import { Administration } from './administration.js';
 import { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
 import type { AggregateScope } from './aggregates/scope.js';
 import { checkOptions, checkText } from './arguments.js';
@@ -26,32 +16,18 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
 import type { GroupOptions } from './groups/group-options.js';
-import {
-  type BalanceOptions,
-  balanceStreams,
-  drainMember,
-  formCluster,
-  type NodeStatus,
-  nodeStatusFrom,
-  removeMember,
-  type StreamMove,
-  transferLeadership,
-} from './members.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
 import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
-import { type CatalogueCopy, readCatalogue } from './read/catalogue-read.js';
 import { type Event, EventIterator } from './read/event.js';
 import { EventRead } from './read/event-read.js';
 import { getEvent } from './read/get-event.js';
-import { type LogOptions, type LogPart, LogRead } from './read/log-read.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
 import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
-import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
 import { cancelScheduled, type ScheduledOptions, scheduledEvents } from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import { AS_IT_IS } from './typed/event-form.js';
@@ -59,9 +35,7 @@ import type { EventSchemas } from './typed/event-types.js';
 import { TypedClient } from './typed/typed-client.js';
 import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
 
-const CLUSTER = proto.ClusterServiceDefinition;
 const GROUP = proto.GroupServiceDefinition;
-const STREAM = proto.StreamServiceDefinition;
 
 /**
  * A client for one stream of a cluster. Calls fail with a FlotillaError; check its `code` and `retryable`.
@@ -71,19 +45,22 @@ const STREAM = proto.StreamServiceDefinition;
  * @example
  * const client = new FlotillaClient({ hosts: 'node1,node2', stream: 'orders' });
  */
-export class FlotillaClient implements AsyncDisposable {
+export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Manages the API keys, users and tokens of a secured cluster. */
   readonly access: Access;
-  private readonly context: ClientContext;
+  /** @internal */
+  protected readonly context: ClientContext;
   private readonly producer: Producer;
   private readonly publisher: Publisher;
   /** Those that are open. */
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
-  private readonly members: LearnedMembers;
+  /** @internal */
+  protected readonly members: LearnedMembers;
 
   constructor(options: ClientOptions = {}) {
-    // Each call that is under way listens.
+    super();
+    // Every call in flight adds a listener.
     setMaxListeners(0, this.closing.signal);
     const context = { closing: this.closing.signal, workers: new Set<Promise<void>>(), ...contextOf(options) };
     const onConnected = (address: string): void => void this.members.connected(address);
@@ -262,116 +239,10 @@ export class FlotillaClient implements AsyncDisposable {
     return traceEvent(this.context, id, options);
   }
 
-  /** Reads the raw committed log, as used for backups. Fails like {@link read}. */
-  readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
-    return readInTurn(this.context, () => new LogRead(this.context.stream, options));
-  }
-
-  /** Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster. */
-  readCatalogue(options: CallOptions = {}): Promise<CatalogueCopy> {
-    return readCatalogue(this.context, options);
-  }
-
-  /**
-   * Creates a stream from a log copy, preserving ids, timestamps and consumer groups. The stream becomes readable, and
-   * the call resolves, once a majority of replicas has all of it. Can reject with ALREADY_EXISTS or OUTCOME_UNKNOWN.
-   */
-  restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
-    return restoreLog(this.context, name, copy, options);
-  }
-
   /** Lists the namespaces that match a glob in byte order, with event counts from the responding node. */
   async *namespaces(glob?: string, options: NamespacesOptions = {}): AsyncGenerator<NamespaceSummary, void, undefined> {
     const begin = (): NamespaceRead => new NamespaceRead(this.context.stream, glob, options);
     for await (const namespaces of readInTurn(this.context, begin)) yield* namespaces;
-  }
-
-  /** Returns the status of each cluster member according to the responding node. */
-  async status(options: CallOptions = {}): Promise<NodeStatus[]> {
-    const asking = { isRead: true, signal: signalOf(options) };
-    const { nodes } = await askInTurn(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
-    this.members.learn(nodes);
-    return nodes.map(nodeStatusFrom);
-  }
-
-  /**
-   * Forms the cluster without the unreachable nodes at the given addresses and returns the founding members. Rejects
-   * with INVALID_ARGUMENT if no node is waiting for them, and with QUORUM_AT_RISK if two clusters could form.
-   */
-  async formCluster(without: readonly string[], options: CallOptions = {}): Promise<number[]> {
-    return await formCluster(this.context, without, options);
-  }
-
-  /**
-   * Permanently removes a cluster member and returns the remaining voters. Rejects with QUORUM_AT_RISK if too few of
-   * them are reachable.
-   */
-  async removeMember(actor: number, options: CallOptions = {}): Promise<number[]> {
-    return await removeMember(this.context, actor, options);
-  }
-
-  /** Transfers leadership to `actor`, or to the best candidate. Returns the new leader, if known. */
-  async transferLeadership(actor = 0, options: CallOptions = {}): Promise<number | undefined> {
-    return await transferLeadership(this.context, actor, options);
-  }
-
-  /**
-   * Moves leadership away from a member until {@link endDrain}, for example before maintenance. Its replicas stay.
-   * Returns the streams that it still leads because no other eligible member has a replica. Rejects with QUORUM_AT_RISK
-   * if no other member can lead, and with OUTCOME_UNKNOWN on timeout.
-   */
-  async drainMember(actor: number, options: CallOptions = {}): Promise<string[]> {
-    return await drainMember(this.context, { actorId: actor, end: false }, options);
-  }
-
-  /** Lets a drained member lead its share of the streams again. */
-  async endDrain(actor: number, options: CallOptions = {}): Promise<void> {
-    await drainMember(this.context, { actorId: actor, end: true }, options);
-  }
-
-  /** Starts spreading replicas and leaders evenly and returns the moves. With `dryRun`, nothing moves. */
-  async balanceStreams(options: BalanceOptions & CallOptions = {}): Promise<StreamMove[]> {
-    return await balanceStreams(this.context, options);
-  }
-
-  /**
-   * Creates a stream and resolves once it accepts events. Use it with `new FlotillaClient({ stream: name })`. Rejects
-   * with ALREADY_EXISTS if the name is taken, and with OUTCOME_UNKNOWN if it may exist or is not ready yet.
-   * @example
-   * await client.createStream('orders', { replicas: 3 });
-   */
-  createStream(name: string, options: NewStreamOptions & CallOptions = {}): Promise<StreamSummary> {
-    return createStream(this.context, name, options);
-  }
-
-  /** Lists the cluster's streams in creation order. */
-  async streams(options: CallOptions = {}): Promise<StreamSummary[]> {
-    return await listStreams(this.context, options);
-  }
-
-  /** Permanently deletes a stream and its data, freeing its name. Rejects with NOT_FOUND for an unknown stream. */
-  async deleteStream(name: string, options: CallOptions = {}): Promise<void> {
-    await deleteStream(this.context, name, options);
-    if (name === this.context.stream) this.context.incarnation.forget();
-  }
-
-  /** Returns the stream's state and settings according to the responding node. */
-  async stream(options: CallOptions = {}): Promise<StreamInfo> {
-    const { stream } = this.context;
-    return streamInfoFrom(
-      await askInTurn(this.context, STREAM, 'getStream', { stream }, { isRead: true, signal: signalOf(options) }),
-    );
-  }
-
-  /**
-   * Changes the stream's settings and returns its state once a majority has the change. Omitted settings are unchanged,
-   * and `null` removes a limit. Rejects with OUTCOME_UNKNOWN if the change cannot be confirmed.
-   * @example
-   * await client.setStream({ maxEvents: 1_000_000, maxBytes: null });
-   */
-  async setStream(changes: StreamChanges, options: CallOptions = {}): Promise<StreamInfo> {
-    const request = { stream: this.context.stream, settings: streamChangesToProto(changes) };
-    return streamInfoFrom(await askInTurn(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }));
   }
 
   /** Ends reads with CANCELLED, stops workers, waits for pending appends to complete or time out, and disconnects. */

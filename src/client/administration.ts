@@ -1,0 +1,148 @@
+import { proto } from '../wire/index.js';
+import {
+  createStream,
+  deleteStream,
+  listStreams,
+  type NewStreamOptions,
+  type StreamChanges,
+  type StreamInfo,
+  type StreamSummary,
+  streamChangesToProto,
+  streamInfoFrom,
+} from './admin.js';
+import { askInTurn } from './connection/ask-in-turn.js';
+import type { ClientContext } from './connection/attempts.js';
+import type { LearnedMembers } from './connection/learned-members.js';
+import { readInTurn } from './connection/read-in-turn.js';
+import { type CallOptions, signalOf } from './connection/signals.js';
+import {
+  type BalanceOptions,
+  balanceStreams,
+  drainMember,
+  formCluster,
+  type NodeStatus,
+  nodeStatusFrom,
+  removeMember,
+  type StreamMove,
+  transferLeadership,
+} from './members.js';
+import { type CatalogueCopy, readCatalogue } from './read/catalogue-read.js';
+import { type LogOptions, type LogPart, LogRead } from './read/log-read.js';
+import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
+
+const CLUSTER = proto.ClusterServiceDefinition;
+const STREAM = proto.StreamServiceDefinition;
+
+/** The methods of FlotillaClient that manage members, streams and backups. */
+export abstract class Administration {
+  /** @internal */
+  protected abstract readonly context: ClientContext;
+  /** @internal */
+  protected abstract readonly members: LearnedMembers;
+
+  /** Returns the status of each cluster member according to the responding node. */
+  async status(options: CallOptions = {}): Promise<NodeStatus[]> {
+    const asking = { isRead: true, signal: signalOf(options) };
+    const { nodes } = await askInTurn(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
+    this.members.learn(nodes);
+    return nodes.map(nodeStatusFrom);
+  }
+
+  /**
+   * Forms the cluster without the unreachable nodes at the given addresses and returns the founding members. Rejects
+   * with INVALID_ARGUMENT if no node is waiting for them, and with QUORUM_AT_RISK if two clusters could form.
+   */
+  async formCluster(without: readonly string[], options: CallOptions = {}): Promise<number[]> {
+    return await formCluster(this.context, without, options);
+  }
+
+  /**
+   * Permanently removes a cluster member and returns the remaining voters. Rejects with QUORUM_AT_RISK if too few of
+   * them are reachable.
+   */
+  async removeMember(actor: number, options: CallOptions = {}): Promise<number[]> {
+    return await removeMember(this.context, actor, options);
+  }
+
+  /** Transfers leadership to `actor`, or to the best candidate. Returns the new leader, if known. */
+  async transferLeadership(actor = 0, options: CallOptions = {}): Promise<number | undefined> {
+    return await transferLeadership(this.context, actor, options);
+  }
+
+  /**
+   * Moves leadership away from a member until {@link endDrain}, for example before maintenance. Its replicas stay.
+   * Returns the streams that it still leads because no other eligible member has a replica. Rejects with QUORUM_AT_RISK
+   * if no other member can lead, and with OUTCOME_UNKNOWN on timeout.
+   */
+  async drainMember(actor: number, options: CallOptions = {}): Promise<string[]> {
+    return await drainMember(this.context, { actorId: actor, end: false }, options);
+  }
+
+  /** Lets a drained member lead its share of the streams again. */
+  async endDrain(actor: number, options: CallOptions = {}): Promise<void> {
+    await drainMember(this.context, { actorId: actor, end: true }, options);
+  }
+
+  /** Starts spreading replicas and leaders evenly and returns the moves. With `dryRun`, nothing moves. */
+  async balanceStreams(options: BalanceOptions & CallOptions = {}): Promise<StreamMove[]> {
+    return await balanceStreams(this.context, options);
+  }
+
+  /**
+   * Creates a stream and resolves once it accepts events. Use it with `new FlotillaClient({ stream: name })`. Rejects
+   * with ALREADY_EXISTS if the name is taken, and with OUTCOME_UNKNOWN if it may exist or is not ready yet.
+   * @example
+   * await client.createStream('orders', { replicas: 3 });
+   */
+  createStream(name: string, options: NewStreamOptions & CallOptions = {}): Promise<StreamSummary> {
+    return createStream(this.context, name, options);
+  }
+
+  /** Lists the cluster's streams in creation order. */
+  async streams(options: CallOptions = {}): Promise<StreamSummary[]> {
+    return await listStreams(this.context, options);
+  }
+
+  /** Permanently deletes a stream and its data, freeing its name. Rejects with NOT_FOUND for an unknown stream. */
+  async deleteStream(name: string, options: CallOptions = {}): Promise<void> {
+    await deleteStream(this.context, name, options);
+    if (name === this.context.stream) this.context.incarnation.forget();
+  }
+
+  /** Returns the stream's state and settings according to the responding node. */
+  async stream(options: CallOptions = {}): Promise<StreamInfo> {
+    const { stream } = this.context;
+    return streamInfoFrom(
+      await askInTurn(this.context, STREAM, 'getStream', { stream }, { isRead: true, signal: signalOf(options) }),
+    );
+  }
+
+  /**
+   * Changes the stream's settings and returns its state once a majority has the change. Omitted settings are unchanged,
+   * and `null` removes a limit. Rejects with OUTCOME_UNKNOWN if the change cannot be confirmed.
+   * @example
+   * await client.setStream({ maxEvents: 1_000_000, maxBytes: null });
+   */
+  async setStream(changes: StreamChanges, options: CallOptions = {}): Promise<StreamInfo> {
+    const request = { stream: this.context.stream, settings: streamChangesToProto(changes) };
+    return streamInfoFrom(await askInTurn(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }));
+  }
+
+  /** Reads the raw committed log, as used for backups. Fails like `read`. */
+  readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
+    return readInTurn(this.context, () => new LogRead(this.context.stream, options));
+  }
+
+  /** Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster. */
+  readCatalogue(options: CallOptions = {}): Promise<CatalogueCopy> {
+    return readCatalogue(this.context, options);
+  }
+
+  /**
+   * Creates a stream from a log copy, preserving ids, timestamps and consumer groups. The stream becomes readable, and
+   * the call resolves, once a majority of replicas has all of it. Can reject with ALREADY_EXISTS or OUTCOME_UNKNOWN.
+   */
+  restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
+    return restoreLog(this.context, name, copy, options);
+  }
+}
