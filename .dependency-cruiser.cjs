@@ -6,6 +6,7 @@
 const FLOORS = [
   'cli',
   'src/node',
+  'src/load-test',
   'src/offline',
   'src/migrate',
   'src/grpc',

@@ -10,6 +10,7 @@ export * from './consecutive.js';
 export * from './descriptor-budget.js';
 export * from './dropping-queue.js';
 export * from './errors.js';
+export * from './finding.js';
 export * from './identifiers.js';
 export * from './limits.js';
 export * from './min-heap.js';

@@ -1,3 +1,4 @@
+import type { Finding } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import {
   createStream,
@@ -15,6 +16,7 @@ import type { ClientContext } from './connection/attempts.js';
 import type { LearnedMembers } from './connection/learned-members.js';
 import { readInTurn } from './connection/read-in-turn.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { type DiagnoseOptions, diagnose } from './diagnostics.js';
 import {
   type BalanceOptions,
   balanceStreams,
@@ -39,6 +41,16 @@ export abstract class Administration {
   protected abstract readonly context: ClientContext;
   /** @internal */
   protected abstract readonly members: LearnedMembers;
+
+  /**
+   * Runs the health checks of `flotilla doctor` and returns the problems, failures first. Works without a quorum.
+   *
+   * @example
+   * for (const { severity, evidence } of await client.diagnose()) console.log(severity, evidence);
+   */
+  async diagnose(options: DiagnoseOptions = {}): Promise<Finding[]> {
+    return await diagnose(this.context, options);
+  }
 
   /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {

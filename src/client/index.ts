@@ -1,4 +1,4 @@
-export { type Action, type ErrorCode, FlotillaError, type Permission, type Role } from '../base/index.js';
+export { type Action, type ErrorCode, type Finding, FlotillaError, type Permission, type Role } from '../base/index.js';
 export type { EventJson, NonDurableEventJson } from '../wire/index.js';
 export {
   Access,
@@ -27,6 +27,7 @@ export type { ClientOptions } from './client-options.js';
 export type { IdempotentProducer, Retry } from './compat/index.js';
 export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
+export type { DiagnoseOptions } from './diagnostics.js';
 export { ConsumerGroup, type RunOptions } from './groups/consumer-group.js';
 export { Delivery, type RetryOptions } from './groups/delivery.js';
 export type { LoopOptions } from './groups/delivery-loop.js';

@@ -5,6 +5,7 @@ import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { LegacyClients } from './compat/legacy-clients.js';
+import { diagnosticsHandlers } from './diagnostics-handlers.js';
 import { eventHandlers, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { multiplexHandlers } from './multiplex/multiplex-session.js';
@@ -14,6 +15,7 @@ import { webhookHandlers } from './webhook-handlers.js';
 
 export { BatchThread } from './batch-thread.js';
 export { askNodeOver } from './cluster-handlers.js';
+export { remoteReportsOver } from './diagnostics-handlers.js';
 
 /** Opens the door for gRPC clients. */
 export function addClientServices(server: RpcServer, service: Service, foundedByA8c31cb: () => boolean): void {
@@ -29,6 +31,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));
   server.add(proto.ClusterServiceDefinition, clusterHandlers(cluster));
+  server.add(proto.DiagnosticsServiceDefinition, diagnosticsHandlers(service.diagnostics));
   server.add(...legacy.backups(backupHandlers(backups, restores, service.catalogueBackup)));
   server.add(proto.AccessServiceDefinition, accessHandlers(access, tokens), {
     open: ['createToken', 'changePassword'],

@@ -77,7 +77,7 @@ export class ClusterMember {
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
   private readonly bootstrap: ClusterBootstrap;
-  private setAside: SetAsideWatch | undefined;
+  setAside: SetAsideWatch | undefined;
   private farewell: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
 
@@ -213,7 +213,7 @@ export class ClusterMember {
   }
 
   /** Nobody is missing in a cluster of one: such a node would never say that it does not look for its peers. */
-  private get ignoredPeers(): string[] {
+  get ignoredPeers(): string[] {
     const { config, founded } = this.options;
     const { peerAddresses } = config;
     if (peerAddresses.length === 0 || this.members.length > 1) return [];

@@ -8,7 +8,7 @@ import {
   NOBODY,
   present,
 } from '../base/index.js';
-import { addClientServices, askNodeOver, BatchThread } from '../grpc/index.js';
+import { addClientServices, askNodeOver, BatchThread, remoteReportsOver } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
 import { Allowance, type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
@@ -26,6 +26,7 @@ import type { Stream } from '../stream/index.js';
 import { proto } from '../wire/index.js';
 import { AuditLog } from './audit-log.js';
 import type { ClusterMember, NodeParts } from './cluster-member.js';
+import { NodeReporter } from './diagnostics/node-reporter.js';
 import type { KnownAccounts } from './known-accounts.js';
 import type { StatusLog } from './status-log.js';
 import { within } from './within.js';
@@ -62,7 +63,7 @@ export class Doors {
     const logger = logging.logger('api');
     const auditLog = new AuditLog(logger, status);
     this.config = config;
-    this.service = serviceOf(parts, node, observerOf(auditLog, status));
+    this.service = serviceOf(parts, node, observerOf(auditLog, status), () => this.budgets());
     const protection = security && {
       ...security,
       authenticate: (credentials: Credentials) => node.accounts.authenticate(credentials, security.tokens),
@@ -158,8 +159,13 @@ function connectionBudget({ budgetRefusals }: NodeParts['metrics']): ConnectionB
   return { budget: processBudget(), onBudgetExhausted: (budget) => budgetRefusals.inc({ budget }) };
 }
 
-function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver): Service {
+function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver, budgets: Doors['budgets']): Service {
   const { config, metrics, space, storage, security } = parts;
+  const reporter = new NodeReporter(parts, {
+    member: () => (node.view().cluster === undefined ? undefined : node.requireMember()),
+    reasonsNotReady: () => node.readiness().reasons,
+    budgets,
+  });
   return new Service({
     streams: {
       find: (name) => node.findStream(name),
@@ -173,6 +179,7 @@ function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver): S
     space,
     storage,
     askNode: askNodeOver(security?.channel),
+    reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(security?.channel) },
     newAllowance: (amount) => new Allowance(amount),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {

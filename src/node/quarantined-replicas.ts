@@ -89,7 +89,7 @@ export class QuarantinedReplicas {
     );
   }
 
-  private warningOf({ stream, group, state, path }: proto.QuarantinedReplica): string {
+  warningOf({ stream, group, state, path }: proto.QuarantinedReplica): string {
     const entry = this.replication.cluster.streamNamed(stream);
     if (entry !== undefined && this.isOnlyCopy(entry)) return this.lossOf(entry, { path });
     const unnamed = group === CLUSTER_GROUP ? 'the cluster metadata' : `Raft group ${group}`;

@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto';
 import {
   createSecureContext,
   type SecureContext,
@@ -34,6 +35,11 @@ export class ServerCertificates {
       // Without a context of its own a name gets the server's.
       SNICallback: (name, done) => done(null, name === NODE_NAME ? this.ofNode : undefined),
     };
+  }
+
+  /** When the certificate presented to ordinary clients expires. */
+  get expiresMs(): number {
+    return Date.parse(new X509Certificate(String(this.forOthers.cert)).validTo);
   }
 
   /** The server shows the newest certificates from now on. */

@@ -14,6 +14,7 @@ import { StatusUseCases } from './cluster/status-events.js';
 import { GroupUseCases } from './consumers/groups.js';
 import { ScheduleUseCases } from './consumers/schedule.js';
 import { WebhookUseCases } from './consumers/webhooks.js';
+import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics.js';
 import { Intake } from './produce/intake.js';
 import type { OnBatchFailed } from './produce/produce-session.js';
 import { ChannelUseCases } from './read/channels.js';
@@ -36,6 +37,7 @@ export interface ServiceOptions {
   /** As of the moment at which it is asked for. */
   readonly view: () => ClusterView;
   readonly askNode: AskNode;
+  readonly reports: NodeReports;
   readonly newAllowance: NewAllowance;
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
@@ -70,6 +72,7 @@ export class Service {
   readonly tokens: TokenUseCases;
   readonly status: StatusUseCases;
   readonly activity: ActivityUseCases;
+  readonly diagnostics: DiagnosticsUseCases;
   /** Accepts batches from producers until {@link Intake.drain}. */
   readonly intake: Intake;
 
@@ -89,6 +92,7 @@ export class Service {
     this.traces = new TraceUseCases(streams, reading, calls);
     this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
     this.activity = new ActivityUseCases(view, calls.leader, metrics, options.space);
+    this.diagnostics = new DiagnosticsUseCases(view, options.reports);
     this.status = new StatusUseCases(calls.leader);
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);

@@ -19,6 +19,7 @@ export {
   diskSpaceOf,
   processBudget,
   SpaceGuard,
+  SyncProbe,
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';
 export type { QuarantinePolicy } from './quarantine.js';

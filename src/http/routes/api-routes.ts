@@ -5,6 +5,7 @@ import { socketRoutes } from '../websocket/socket-routes.js';
 import { keyRoutes, tokenRoutes, userRoutes } from './access-routes.js';
 import { activityRoutes } from './activity-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
+import { diagnosticsRoutes } from './diagnostics-routes.js';
 import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { identityRoutes } from './identity-routes.js';
@@ -29,6 +30,7 @@ const ROUTES = [
   identityRoutes,
   clusterRoutes,
   activityRoutes,
+  diagnosticsRoutes,
 ];
 
 /** Everything below /v1, and the document and the page that tell of it. */

@@ -32,7 +32,7 @@ export type HostedGroup = Pick<
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
   | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self')
-> & { readonly members: Pick<Members, 'committed' | 'seatOf'> };
+> & { readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'> };
 
 /**
  * All Raft groups of a node, over its one pair of links to each other node and

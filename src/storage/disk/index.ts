@@ -6,4 +6,5 @@ export * from './durable-files.js';
 export * from './node-files.js';
 export * from './pooled-handle.js';
 export * from './space-guard.js';
+export { SyncProbe } from './sync-probe.js';
 export * from './two-slot-file.js';

@@ -39,6 +39,8 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'ClusterService/ListMembers': 'any',
   'ClusterService/RemoveMember': 'admin',
   'ClusterService/TransferLeadership': 'admin',
+  'DiagnosticsService/GetDiagnostics': 'monitor',
+  'DiagnosticsService/GetNodeReport': 'monitor',
   'EventService/Append': 'append',
   'EventService/Get': 'read',
   'EventService/OpenProducer': 'append',

@@ -31,6 +31,7 @@ export function serviceOfNobody(): Service {
     storage: untouchable('storage'),
     view: untouchable('view'),
     askNode: untouchable('askNode'),
+    reports: untouchable('reports'),
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
   };

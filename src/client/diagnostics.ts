@@ -1,0 +1,60 @@
+import { type Finding, FlotillaError, invalidArgument, shellCommand, toFlotillaError } from '../base/index.js';
+import { isUnknownMethod } from '../rpc/index.js';
+import { findingFromProto, proto } from '../wire/index.js';
+import { askInTurn, askOnce } from './connection/ask-in-turn.js';
+import type { ClientContext } from './connection/attempts.js';
+import { type CallOptions, signalOf } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
+
+const PROBE_TIMEOUT_MS = 4000;
+
+export interface DiagnoseOptions extends CallOptions {
+  /** How long an event may wait before its consumer group counts as stalled. Default: 60,000. */
+  readonly stalledAfterMs?: number | undefined;
+}
+
+const checkOptions = optionsCheck<DiagnoseOptions>({ stalledAfterMs: 'number', signal: 'signal' });
+
+export async function diagnose(context: ClientContext, options: DiagnoseOptions): Promise<Finding[]> {
+  const signal = signalOf(options, checkOptions);
+  const { stalledAfterMs } = options;
+  if (stalledAfterMs !== undefined && !(Number.isSafeInteger(stalledAfterMs) && stalledAfterMs >= 1))
+    throw invalidArgument(`stalledAfterMs: ${stalledAfterMs} is not a positive whole number`);
+  const request = { stalledAfterMs: stalledAfterMs ?? 0 };
+  // Not sent as a read, which would give up on a node that is still waiting for a silent peer.
+  const { findings, checkedNodes } = await askInTurn(
+    context,
+    proto.DiagnosticsServiceDefinition,
+    'getDiagnostics',
+    request,
+    { signal, goesOn: ({ uncertain }) => uncertain },
+  ).catch((cause: unknown) => {
+    if (!isUnknownMethod(toFlotillaError(cause))) throw cause;
+    throw new FlotillaError('UPGRADE_NEEDED', 'this node has no health checks; use one that runs 0.2.0 or later');
+  });
+  const probed = await Promise.all(checkedNodes.map((node) => probe(context, node, signal)));
+  return [...findings.map(findingFromProto), ...probed.flat()];
+}
+
+/** Clients follow leaders to their advertised addresses, so those must also work from here. */
+async function probe(
+  context: ClientContext,
+  { actorId: node, address }: proto.MemberAddress,
+  signal: AbortSignal | undefined,
+): Promise<Finding[]> {
+  const call = { timeoutMs: PROBE_TIMEOUT_MS, signal };
+  let reason: string;
+  try {
+    const request = { localOnly: true };
+    const { actorId } = await askOnce(context, address, proto.ClusterServiceDefinition, 'getStatus', request, call);
+    if (actorId === node) return [];
+    reason = `node ${actorId} responds there`;
+  } catch (error) {
+    const failure = toFlotillaError(error);
+    if (failure.code === 'CANCELLED') throw failure;
+    reason = failure.message;
+  }
+  const evidence = `this client cannot use its advertised address ${address} (${reason}); check its --advertise`;
+  const command = shellCommand`flotilla cluster status -H ${address}`;
+  return [{ check: 'address', severity: 'warning', node, evidence, command }];
+}

@@ -1,0 +1,46 @@
+import { type Finding, LIMITS, shellCommand } from '../../base/index.js';
+import { type ConsumerGroup, pauseOf } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+
+/** Checks the consumer groups and webhooks of a stream that this node leads. */
+export async function checkConsumers(name: string, stream: Stream, stalledAfterMs: number): Promise<Finding[]> {
+  const checks = stream.state.groups.all().map((group) => checkGroup(name, stream, group, stalledAfterMs));
+  return (await Promise.all(checks)).flat();
+}
+
+async function checkGroup(
+  stream: string,
+  { consumers, group: { incarnation } }: Stream,
+  group: ConsumerGroup,
+  stalledAfterMs: number,
+): Promise<Finding[]> {
+  const { name, webhook, settings } = group;
+  const { backlog, backlogAgeMs, members, parked } = await consumers.count(group, LIMITS.backlogScrapeMs);
+  const check = webhook === undefined ? 'consumer-group' : 'webhook';
+  const findings: Finding[] = [];
+  const add = (problem: string, words: string): void => {
+    const command = `flotilla ${words} ${shellCommand`${name} --stream ${stream}`}`;
+    const evidence = `${check.replace('-', ' ')} "${name}" ${problem}`;
+    findings.push({ check, severity: 'warning', stream, evidence, command });
+  };
+  const isPaused = webhook === undefined ? group.isPaused === true : pauseOf(webhook, incarnation) !== '';
+  const failure = lastFailureOf(group);
+  const allowedMs = stalledAfterMs + (members.length > 0 ? settings.ackTimeoutMs : 0);
+  if (failure !== undefined && backlog + parked > 0) {
+    add(`${isPaused ? 'is paused' : 'is failing'} with a backlog of ${backlog}: ${failure}`, 'webhook attempts');
+  } else if (!isPaused && backlog > 0 && backlogAgeMs > allowedMs) {
+    const waiting = `has a backlog of ${backlog}, whose oldest event has waited ${Math.round(backlogAgeMs / 1000)} s`;
+    if (webhook === undefined) add(`${waiting}; connected consumers: ${members.length}`, 'group show');
+    else add(waiting, 'webhook show');
+  }
+  if (parked > 0) add(`has ${parked} parked event${parked === 1 ? '' : 's'}`, 'group parked list');
+  return findings;
+}
+
+/** Omits the URL and the response, which the monitor permission does not cover. */
+function lastFailureOf({ attempts = [] }: ConsumerGroup): string | undefined {
+  const last = attempts.at(-1);
+  if (last === undefined || (last.status >= 200 && last.status < 300)) return undefined;
+  const outcome = last.status === 0 ? 'no response' : `status ${last.status}`;
+  return `its last attempt, at ${new Date(last.atMs).toISOString()}, got ${outcome}`;
+}

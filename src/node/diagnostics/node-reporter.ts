@@ -1,0 +1,95 @@
+import { type BudgetName, type BudgetUse, type Finding, shellCommand } from '../../base/index.js';
+import type { NodeReport } from '../../service/index.js';
+import { SyncProbe } from '../../storage/index.js';
+import { SPOKEN_VERSIONS } from '../../wire/index.js';
+import type { ClusterMember, NodeParts } from '../cluster-member.js';
+import { VERSION } from '../version.js';
+import { checkConsumers } from './consumer-checks.js';
+import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
+
+export interface ReportedNode {
+  /** Undefined until the node has joined its cluster. */
+  readonly member: () => ClusterMember | undefined;
+  readonly reasonsNotReady: () => readonly string[];
+  readonly budgets: () => Readonly<Record<BudgetName, BudgetUse>>;
+}
+
+/** Runs the health checks that need only this node, and collects the facts for the others. */
+export class NodeReporter {
+  private readonly parts: NodeParts;
+  private readonly node: ReportedNode;
+  private readonly probe: SyncProbe;
+
+  constructor(parts: NodeParts, node: ReportedNode) {
+    this.parts = parts;
+    this.node = node;
+    this.probe = new SyncProbe(parts.directory.path);
+  }
+
+  async report(stalledAfterMs: number): Promise<NodeReport> {
+    const { config, directory, versions = SPOKEN_VERSIONS } = this.parts;
+    const member = this.node.member();
+    const [ofNode, ofStreams] = await Promise.all([this.checkNode(member), checkStreams(member, stalledAfterMs)]);
+    const groups = member?.replication.groups;
+    return {
+      actorId: config.actor,
+      clusterId: directory.identity.clusterId ?? '',
+      version: VERSION,
+      highestVersion: versions.highest,
+      linkedActorIds: [...(member?.links.states() ?? [])].flatMap(([actor, state]) => (state === 'open' ? actor : [])),
+      clocks: [...(groups?.clocks.skewsMs() ?? [])].map(([actorId, ms]) => ({ actorId, skewMs: Math.round(ms) })),
+      replicas: [...(groups?.all ?? [])]
+        .filter(({ members }) => members.isAdmitted)
+        .map(({ id, term, leader = 0, membership }) => ({
+          group: id,
+          term,
+          leaderActorId: leader,
+          voters: [...membership.voters],
+        })),
+      findings: [...ofNode.map((finding) => ({ ...finding, node: config.actor })), ...ofStreams],
+    };
+  }
+
+  private async checkNode(member: ClusterMember | undefined): Promise<Finding[]> {
+    const { directory, space, security } = this.parts;
+    // These two are full in normal operation.
+    const { databases: _databases, append_bytes: _appends, ...connections } = this.node.budgets();
+    const ofDisk = await Promise.all([checkSync(this.probe, directory.path), checkSpace(space, directory.path)]);
+    return [
+      ...(member === undefined ? [notJoined(this.node.reasonsNotReady())] : checkMember(member, directory.path)),
+      ...ofDisk.flat(),
+      ...checkDescriptors(connections),
+      ...checkCertificate(security?.certificates.expiresMs),
+    ];
+  }
+}
+
+function notJoined(reasons: readonly string[]): Finding {
+  const evidence = `it has not joined its cluster: ${reasons.join('; ')}`;
+  return { check: 'node', severity: 'failure', evidence, command: 'flotilla cluster form --help' };
+}
+
+function* checkMember(member: ClusterMember, path: string): Generator<Finding> {
+  for (const evidence of member.ignoredPeers)
+    yield { check: 'node', severity: 'warning', evidence, command: 'flotilla cluster status' };
+  for (const replica of member.quarantined.all)
+    yield {
+      check: 'quarantine',
+      severity: replica.state === 'waiting' ? 'failure' : 'warning',
+      ...(replica.stream !== '' && { stream: replica.stream }),
+      evidence: member.quarantined.warningOf(replica),
+      command: 'flotilla cluster status',
+    };
+  for (const evidence of member.setAside?.warnings ?? [])
+    yield { check: 'quarantine', severity: 'warning', evidence, command: shellCommand`du -sh ${path}/damaged-*` };
+}
+
+async function checkStreams(member: ClusterMember | undefined, stalledAfterMs: number): Promise<Finding[]> {
+  if (member === undefined) return [];
+  const { cluster, streams } = member.replication;
+  const checks = cluster.state.streams.flatMap(({ name, group }) => {
+    const stream = streams.get(group);
+    return stream?.group.role === 'leader' ? checkConsumers(name, stream, stalledAfterMs) : [];
+  });
+  return (await Promise.all(checks)).flat();
+}

@@ -1,0 +1,30 @@
+import type { Finding, Member } from '../../base/index.js';
+import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import type { proto } from '../../wire/index.js';
+
+/** See proto/flotilla/v1/diagnostics_service.proto. */
+export interface NodeReport extends Omit<proto.GetNodeReportResponse, 'findings'> {
+  readonly findings: readonly Finding[];
+}
+
+/** The result of calling a member at its advertised address. `outdated`: its release has no reports. */
+export type NodeResponse =
+  | { readonly kind: 'report'; readonly report: NodeReport }
+  | { readonly kind: 'outdated' }
+  | { readonly kind: 'silent' | 'foreign'; readonly reason: string };
+
+/** Everything that one node has collected about its cluster. */
+export interface Survey {
+  readonly self: Member;
+  readonly members: readonly (Member & { readonly response: NodeResponse })[];
+  readonly reports: readonly NodeReport[];
+  readonly streams: readonly CatalogueEntry[];
+}
+
+/** Whether a member responded, or has a link from one that did. */
+export function isRunning({ members, reports }: Survey, actor: number): boolean {
+  return (
+    reports.some(({ actorId, linkedActorIds }) => actorId === actor || linkedActorIds.includes(actor)) ||
+    members.some((member) => member.actor === actor && member.response.kind === 'outdated')
+  );
+}
