@@ -2,14 +2,16 @@
 // The work of an event-sourced service on three replicas: get an event, load an aggregate, run a command. Each variant
 // fills a new cluster and prints one JSON line per measurement. Without a VARIANT, all of them run; --help lists them.
 import assert from 'node:assert/strict';
-import { createHash, randomBytes, randomInt } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { processorTimeUs, startCluster } from './cluster.mjs';
-import { print, quantile } from './slices.mjs';
+import { AGGREGATE_EVENTS, balanceOf, deposit, depositEvent, runLoad } from '../dist/src/load-test/index.js';
+import { processorTimeUs, startCluster, untilReady } from './cluster.mjs';
+import { print } from './slices.mjs';
 
-const AGGREGATE_EVENTS = 20;
 const IN_FLIGHT = [1, 64];
 
 const hashOf = (number) => createHash('sha256').update(String(number)).digest('hex');
@@ -34,15 +36,6 @@ const VARIANTS = {
   'heavy-writes': { about: 'loads while another client appends at full speed', hasWriter: true, works: ['load'] },
 };
 
-/** Payloads are slices of this text, because generating each one would slow down the fill. */
-const NOISE = randomBytes(16 * 1024 * 1024).toString('base64url');
-
-function eventOf(aggregate, bytes) {
-  const start = randomInt(NOISE.length - bytes);
-  const note = NOISE.slice(start, start + bytes - '{"amount":1,"note":""}'.length);
-  return { namespace: `${aggregate}/deposited`, data: { amount: 1, note } };
-}
-
 /** Appends the events, and returns the actor of each counter. */
 async function fill(client, { events, eventBytes, batchEvents, largeEvents }, names) {
   // A named producer never merges calls, so each call is exactly one batch.
@@ -54,7 +47,7 @@ async function fill(client, { events, eventBytes, batchEvents, largeEvents }, na
   const nextEvent = () => {
     const isLarge = large < Math.floor((++next * largeEvents) / total);
     if (isLarge) large++;
-    return eventOf(isLarge ? '/accounts/large-one' : names[(next - large) % names.length], eventBytes);
+    return depositEvent(isLarge ? '/accounts/large-one' : names[(next - large) % names.length], eventBytes);
   };
   await concurrently(batchEvents === 1 ? 16 : 2, async () => {
     while (next < total) {
@@ -68,7 +61,7 @@ async function fill(client, { events, eventBytes, batchEvents, largeEvents }, na
 }
 
 function worksOf(client, { eventBytes, largeEvents }, names, actors) {
-  const aggregate = (name) => client.aggregate(name, 0, (balance, event) => balance + event.json().amount);
+  const aggregate = (name) => balanceOf(client, name);
   const anyName = () => names[randomInt(names.length)];
   return {
     async get() {
@@ -78,10 +71,7 @@ function worksOf(client, { eventBytes, largeEvents }, names, actors) {
     load: async () => assert.equal(await aggregate(anyName()).read(), AGGREGATE_EVENTS),
     loadLarge: async () => assert.equal(await aggregate('/accounts/large-one').read(), largeEvents),
     loadMissing: async () => assert.equal(await aggregate(`${anyName()}-missing`).read(), 0),
-    async command() {
-      const name = anyName();
-      assert.equal((await aggregate(name).change(() => [eventOf(name, eventBytes)])).count, 1);
-    },
+    command: () => deposit(client, anyName(), eventBytes),
   };
 }
 
@@ -89,7 +79,7 @@ function worksOf(client, { eventBytes, largeEvents }, names, actors) {
 function startWriter(hosts, { eventBytes, batchEvents }, names) {
   const client = new FlotillaClient({ hosts });
   const startMs = performance.now();
-  const nextEvent = () => eventOf(`${names[randomInt(names.length)]}-other`, eventBytes);
+  const nextEvent = () => depositEvent(`${names[randomInt(names.length)]}-other`, eventBytes);
   let isStopped = false;
   let written = 0;
   const writing = concurrently(4, async () => {
@@ -107,25 +97,17 @@ function startWriter(hosts, { eventBytes, batchEvents }, names) {
 }
 
 async function measure(cluster, inFlight, seconds, work) {
-  const latencies = [];
   const nodesBeforeUs = processorTimeUs(cluster.children);
   const clientBefore = process.cpuUsage();
-  const startMs = performance.now();
-  await concurrently(inFlight, async () => {
-    do {
-      const beforeMs = performance.now();
-      await work();
-      latencies.push(performance.now() - beforeMs);
-    } while (performance.now() < startMs + seconds * 1000);
-  });
+  const { completed, ...load } = await runLoad(work, { durationMs: seconds * 1000, inFlight });
   const { user, system } = process.cpuUsage(clientBefore);
   return {
     inFlight,
-    perSecond: perSecond(latencies.length, startMs),
-    p50Ms: Number(quantile(latencies, 0.5).toFixed(2)),
-    p99Ms: Number(quantile(latencies, 0.99).toFixed(2)),
-    clientCpuUs: Math.round((user + system) / latencies.length),
-    nodesCpuUs: Math.round((processorTimeUs(cluster.children) - nodesBeforeUs) / latencies.length),
+    perSecond: load.perSecond,
+    p50Ms: load.p50Ms,
+    p99Ms: load.p99Ms,
+    clientCpuUs: Math.round((user + system) / completed),
+    nodesCpuUs: Math.round((processorTimeUs(cluster.children) - nodesBeforeUs) / completed),
   };
 }
 
@@ -150,10 +132,26 @@ async function run(variant, { events, seconds, pause, port }) {
       for (const inFlight of IN_FLIGHT) report(work, await measure(cluster, inFlight, seconds, works[work]));
     }
     if (stopWriter !== undefined) report('write', { perSecond: await stopWriter() });
+    report('memory', { peakMiB: Math.max(...cluster.children.map(peakMemoryMiB)) });
+    report('restart', { readyMs: await restartMs(cluster, port) });
   } finally {
     await client.close();
     await cluster.stop();
   }
+}
+
+function peakMemoryMiB({ pid }) {
+  return Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1]) / 1024);
+}
+
+/** Kills the first node and returns the time from its start until it is ready. */
+async function restartMs(cluster, port) {
+  cluster.children[0].kill('SIGKILL');
+  await once(cluster.children[0], 'exit');
+  const startMs = performance.now();
+  cluster.restart(0);
+  await untilReady(port + 1000);
+  return Math.round(performance.now() - startMs);
 }
 
 function concurrently(count, task) {

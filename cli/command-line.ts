@@ -20,6 +20,8 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   import: async () => (await import('./events/import.js')).importCommand(),
   namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
   cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
+  doctor: async () => (await import('./cluster/doctor.js')).doctorCommand(),
+  bench: async () => (await import('./cluster/bench.js')).benchCommand(),
   inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
   verify: async () => (await import('./data/verify.js')).verifyCommand(),
   dump: async () => (await import('./data/dump.js')).dumpCommand(),

@@ -11,12 +11,16 @@ const PARENT_CHECK_MS = 500;
  */
 export const FORWARDED_SIGNAL_MS = 250;
 
+/** Whether the command cleans up and exits by itself when npm is gone. */
+let handlesStop = false;
+
 /**
  * Resolves, with the reason in words, when something asks a server to stop: SIGTERM and SIGINT alike, SIGHUP (unless
  * `onHangUp` takes it), and the end of the launcher: its IPC channel closes, or npm is no longer the parent. A second
  * signal ends the process at once, with 128 + its number.
  */
 export function stopRequest(onHangUp?: () => void): Promise<string> {
+  handlesStop = true;
   const launched = startedByNpm() || process.channel !== undefined;
   let lastSignalMs: number | undefined;
   return new Promise((resolve) => {
@@ -70,7 +74,10 @@ export async function untilInterrupted(stop: AbortController, work: () => Promis
 
 /** A client command ends with the npm that started it, as by the SIGTERM that npm's shell keeps to itself. */
 export function endWithNpm(): void {
-  if (startedByNpm()) watchParent(() => process.exit(128 + constants.signals.SIGTERM));
+  if (!startedByNpm()) return;
+  watchParent(() => {
+    if (!handlesStop) process.exit(128 + constants.signals.SIGTERM);
+  });
 }
 
 function startedByNpm(): boolean {
