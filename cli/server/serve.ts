@@ -72,12 +72,18 @@ function flagsOf(command: Command): Flags {
   return flags;
 }
 
+/** Kubernetes and systemd provide secrets as read-only files of root that the service's group can read. */
+function modeOf(path: string): number {
+  const { mode, uid } = statSync(path);
+  return uid === 0 && (mode & 0o777) === 0o440 ? 0o400 : mode;
+}
+
 async function serve(flags: Flags): Promise<number> {
   const resolution = await resolveConfig({
     flags,
     env: process.env,
     readFile: (path) => readTextFile(path, LIMITS.configFileBytes),
-    modeOf: (path) => statSync(path).mode,
+    modeOf,
   });
   if ('config' in resolution) {
     keepYoungGenerationSmall();

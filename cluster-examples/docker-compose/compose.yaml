@@ -1,4 +1,4 @@
-# Three nodes on a private network, and a Prometheus that scrapes them. From this folder: docker compose up --build
+# Three nodes on a private network, with Prometheus and Grafana. From this folder: docker compose up --build
 #
 # --insecure says aloud that the nodes speak without encryption or credentials: nothing but this network reaches them,
 # and the host reaches them on 127.0.0.1 only.
@@ -86,7 +86,21 @@ services:
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus:/prometheus
+
+  grafana:
+    image: grafana/grafana:12.1.0
+    restart: unless-stopped
+    networks: [fleet]
+    ports: ["127.0.0.1:3300:3000"]
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/flotilla.json
+    volumes:
+      - ./grafana/datasources.yml:/etc/grafana/provisioning/datasources/flotilla.yml:ro
+      - ./grafana/dashboards.yml:/etc/grafana/provisioning/dashboards/flotilla.yml:ro
+      - ../monitoring/dashboard.json:/etc/grafana/dashboards/flotilla.json:ro
 
 networks:
   fleet: {}

@@ -1,0 +1,6 @@
+apiVersion: v2
+name: flotilla
+description: A Raft-replicated event store
+type: application
+version: 0.2.0
+appVersion: 0.2.0

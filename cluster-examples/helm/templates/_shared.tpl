@@ -1,0 +1,83 @@
+{{/* Leaves room for the suffixes of the CronJob and its pods. */}}
+{{- define "flotilla.name" -}}
+{{- ternary .Release.Name (printf "%s-flotilla" .Release.Name) (contains "flotilla" .Release.Name) | trunc 45 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "flotilla.labels" -}}
+app.kubernetes.io/name: flotilla
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "flotilla.nodeLabels" -}}
+{{ include "flotilla.labels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{/* The part of a node's address that follows its pod name. */}}
+{{- define "flotilla.addressSuffix" -}}
+{{ include "flotilla.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.ports.grpc }}
+{{- end }}
+
+{{- define "flotilla.addresses" -}}
+{{- range $ordinal := until (int .Values.replicas) -}}
+{{ if $ordinal }},{{ end }}{{ include "flotilla.name" $ }}-{{ $ordinal }}.{{ include "flotilla.addressSuffix" $ }}
+{{- end -}}
+{{- end }}
+
+{{- define "flotilla.pod" -}}
+automountServiceAccountToken: false
+# Variables for a service named "flotilla-server" or "flotilla-client" would be read as options.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- end }}
+
+{{- define "flotilla.container" -}}
+image: {{ printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "flotilla.volumes" -}}
+- name: cluster-key
+  secret:
+    secretName: {{ .Values.clusterKey.secretName | quote }}
+    # 0440. The file belongs to root, and the node reads it through fsGroup.
+    defaultMode: 288
+    items:
+      - key: {{ .Values.clusterKey.key | quote }}
+        path: cluster.key
+- name: tmp
+  emptyDir: {}
+{{- end }}
+
+{{- define "flotilla.volumeMounts" -}}
+- name: cluster-key
+  mountPath: /etc/flotilla
+  readOnly: true
+- name: tmp
+  mountPath: /tmp
+{{- end }}
+
+{{- define "flotilla.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ quote .size }}
+{{- end }}

@@ -1,0 +1,97 @@
+{{- $apart := dict "topologyKey" .Values.topologyKey "labelSelector" (dict "matchLabels" (include "flotilla.nodeLabels" . | fromYaml)) }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "flotilla.name" . }}
+  labels: {{- include "flotilla.nodeLabels" . | nindent 4 }}
+spec:
+  serviceName: {{ include "flotilla.name" . }}-nodes
+  replicas: {{ .Values.replicas }}
+  # A node is not ready until its peers are running, so the pods must start together.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- include "flotilla.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "flotilla.nodeLabels" . | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "flotilla.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 30
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $apart }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{ toJson $apart }}
+          {{- end }}
+      containers:
+        - name: flotilla
+          {{- include "flotilla.container" . | nindent 10 }}
+          # Ordinals start at 0 and actor ids at 1.
+          command:
+            - sh
+            - -c
+            - 'exec flotilla serve --actor-id "$((${POD_NAME##*-} + 1))" "$@"'
+            - flotilla
+          args:
+            - --host=0.0.0.0
+            - --port={{ .Values.ports.grpc }}
+            - --http-port={{ .Values.ports.http }}
+            - --advertise=$(POD_NAME).{{ include "flotilla.addressSuffix" . }}
+            {{- if gt (int .Values.replicas) 1 }}
+            {{- range include "flotilla.addresses" . | splitList "," }}
+            - --peer-addr={{ . }}
+            {{- end }}
+            {{- end }}
+            - --data-dir=/data
+            - --cluster-key=/etc/flotilla/cluster.key
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            # For commands run with kubectl exec.
+            - name: FLOTILLA_CLIENT_HOST
+              value: $(POD_NAME).{{ include "flotilla.addressSuffix" . }}
+            - name: FLOTILLA_CLIENT_CLUSTER_KEY
+              value: /etc/flotilla/cluster.key
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - name: grpc
+              containerPort: {{ .Values.ports.grpc }}
+            - name: https
+              containerPort: {{ .Values.ports.http }}
+          # Allows half an hour for a data migration.
+          startupProbe:
+            httpGet: { path: /livez, port: https, scheme: HTTPS }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: { path: /livez, port: https, scheme: HTTPS }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: https, scheme: HTTPS }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            {{- include "flotilla.volumeMounts" . | nindent 12 }}
+      volumes: {{- include "flotilla.volumes" . | nindent 8 }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec: {{- include "flotilla.claim" .Values.storage | nindent 8 }}

@@ -1,0 +1,292 @@
+# Each series is healthy for 40 minutes, and then faulty.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: up{job="flotilla",instance="a"}
+        values: 1x40 0x40
+    alert_rule_test:
+      - { alertname: FlotillaNodeDown, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaNodeDown
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a cannot be scraped.
+              runbook_url: docs/operations/runbook.md#node-down
+
+  - interval: 1m
+    input_series:
+      - series: up{job="flotilla",instance="a"}
+        values: 1x40 stale
+    alert_rule_test:
+      - { alertname: FlotillaNoNodes, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaNoNodes
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: Prometheus has no Flotilla targets.
+              runbook_url: docs/operations/runbook.md#no-nodes
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_streams_without_leader{job="flotilla",instance="a"}
+        values: 0x40 2x40
+    alert_rule_test:
+      - { alertname: FlotillaNoLeader, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaNoLeader
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a has streams without a leader.
+              runbook_url: docs/operations/runbook.md#no-leader
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_peer_link_state{job="flotilla",instance="a",peer="2",state="open"}
+        values: 1x40 0x40
+    alert_rule_test:
+      - { alertname: FlotillaPeerLinkDown, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaPeerLinkDown
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a, peer: 2, state: open }
+            exp_annotations:
+              summary: Node a has no link to node 2.
+              runbook_url: docs/operations/runbook.md#peer-link-down
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_raft_leadership_changes_total{job="flotilla",instance="a"}
+        values: 0+10x40 500+100x40
+      - series: flotilla_raft_groups{job="flotilla",instance="a"}
+        values: 100x40 100x40
+    alert_rule_test:
+      - { alertname: FlotillaFrequentElections, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaFrequentElections
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a sees frequent leader changes.
+              runbook_url: docs/operations/runbook.md#frequent-elections
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_raft_replication_lag_entries{job="flotilla",instance="a",peer="2",stream="orders"}
+        values: 500x40 20000x40
+    alert_rule_test:
+      - { alertname: FlotillaReplicaLagging, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaReplicaLagging
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a, peer: 2, stream: orders }
+            exp_annotations:
+              summary: Node 2 lags behind in stream orders.
+              runbook_url: docs/operations/runbook.md#replica-lagging
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_persist_duration_seconds_bucket{job="flotilla",instance="a",le="0.1"}
+        values: 0+100x40 4000x40
+      - series: flotilla_persist_duration_seconds_bucket{job="flotilla",instance="a",le="1"}
+        values: 0+100x40 4100+100x40
+      - series: flotilla_persist_duration_seconds_bucket{job="flotilla",instance="a",le="+Inf"}
+        values: 0+100x40 4100+100x40
+    alert_rule_test:
+      - { alertname: FlotillaSlowDisk, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaSlowDisk
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Log writes on node a are slow.
+              runbook_url: docs/operations/runbook.md#slow-disk
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_disk_free_bytes{job="flotilla",instance="a"}
+        values: 1000x40 500-10x40
+      - series: flotilla_disk_min_free_bytes{job="flotilla",instance="a"}
+        values: 10x40 10x40
+    alert_rule_test:
+      - { alertname: FlotillaDiskFilling, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaDiskFilling
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: The disk of node a will be full within six hours.
+              runbook_url: docs/operations/runbook.md#disk-filling
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_disk_pressure{job="flotilla",instance="a",state="ok"}
+        values: 1x40 0x40
+    alert_rule_test:
+      - { alertname: FlotillaDiskFull, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaDiskFull
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a, state: ok }
+            exp_annotations:
+              summary: Node a is out of disk space.
+              runbook_url: docs/operations/runbook.md#disk-full
+
+  - interval: 1m
+    input_series:
+      - series: process_open_fds{job="flotilla",instance="a"}
+        values: 100x40 900x40
+      - series: process_max_fds{job="flotilla",instance="a"}
+        values: 1024x40 1024x40
+    alert_rule_test:
+      - { alertname: FlotillaFileDescriptorsLow, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaFileDescriptorsLow
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a is close to its limit of open files.
+              runbook_url: docs/operations/runbook.md#file-descriptors-low
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_budget_refusals_total{job="flotilla",instance="a",budget="websockets"}
+        values: 0x40 1+5x40
+    alert_rule_test:
+      - { alertname: FlotillaBudgetExhausted, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaBudgetExhausted
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a, budget: websockets }
+            exp_annotations:
+              summary: Node a rejects requests because websockets is at its limit.
+              runbook_url: docs/operations/runbook.md#budget-exhausted
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_event_loop_delay_max_seconds{job="flotilla",instance="a"}
+        values: 0.01x40 0.9x40
+    alert_rule_test:
+      - { alertname: FlotillaEventLoopBlocked, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaEventLoopBlocked
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: The event loop of node a is delayed.
+              runbook_url: docs/operations/runbook.md#event-loop-blocked
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_clock_skew_seconds{job="flotilla",instance="a",peer="2"}
+        values: 0.01x40 -30x40
+    alert_rule_test:
+      - { alertname: FlotillaClockSkew, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaClockSkew
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a, peer: 2 }
+            exp_annotations:
+              summary: The clocks of node a and node 2 differ.
+              runbook_url: docs/operations/runbook.md#clock-skew
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_damage_found_total{job="flotilla",instance="a"}
+        values: 0x40 1x40
+    alert_rule_test:
+      - { alertname: FlotillaCorruptionFound, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaCorruptionFound
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a found corrupt data.
+              runbook_url: docs/operations/runbook.md#corruption-found
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_quarantined_replicas{job="flotilla",instance="a"}
+        values: 0x40 1x40
+    alert_rule_test:
+      - { alertname: FlotillaReplicaQuarantined, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaReplicaQuarantined
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a has not replaced a corrupt replica.
+              runbook_url: docs/operations/runbook.md#replica-quarantined
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_outcomes_unknown_total{job="flotilla",instance="a"}
+        values: 0x10 9x29 10+5x40
+    alert_rule_test:
+      - { alertname: FlotillaUnknownOutcomes, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaUnknownOutcomes
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Appends through node a keep ending with an unknown outcome.
+              runbook_url: docs/operations/runbook.md#unknown-outcomes
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_consumer_group_backlog_age_seconds{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 5x40 1000+60x40
+    alert_rule_test:
+      - { alertname: FlotillaConsumerGroupStalled, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaConsumerGroupStalled
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, stream: orders, group: mail }
+            exp_annotations:
+              summary: Consumer group mail of stream orders is over 15 minutes behind.
+              runbook_url: docs/operations/runbook.md#consumer-group-stalled
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_consumer_group_parked_events{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 0x40 3x40
+    alert_rule_test:
+      - { alertname: FlotillaEventsParked, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaEventsParked
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, stream: orders, group: mail }
+            exp_annotations:
+              summary: Consumer group mail of stream orders has parked events.
+              runbook_url: docs/operations/runbook.md#events-parked
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_consumer_group_skipped_total{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 0x40 3x40
+    alert_rule_test:
+      - { alertname: FlotillaEventsSkipped, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaEventsSkipped
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, stream: orders, group: mail }
+            exp_annotations:
+              summary: Consumer group mail of stream orders lost events to retention.
+              runbook_url: docs/operations/runbook.md#events-skipped
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_log_lines_dropped_total{job="flotilla",instance="a"}
+        values: 0x40 1+1x40
+    alert_rule_test:
+      - { alertname: FlotillaLogLinesDropped, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaLogLinesDropped
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a is dropping log lines.
+              runbook_url: docs/operations/runbook.md#log-lines-dropped

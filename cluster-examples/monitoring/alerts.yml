@@ -1,0 +1,167 @@
+# Prometheus alert rules for a scrape job named "flotilla". Test changes with: promtool test rules alerts.test.yml
+# Each runbook link is relative to the root of the repository.
+groups:
+  - name: flotilla
+    rules:
+      - alert: FlotillaNodeDown
+        expr: up{job="flotilla"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} cannot be scraped.
+          runbook_url: docs/operations/runbook.md#node-down
+
+      - alert: FlotillaNoNodes
+        expr: absent(up{job="flotilla"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus has no Flotilla targets.
+          runbook_url: docs/operations/runbook.md#no-nodes
+
+      - alert: FlotillaNoLeader
+        expr: flotilla_streams_without_leader > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} has streams without a leader.
+          runbook_url: docs/operations/runbook.md#no-leader
+
+      - alert: FlotillaPeerLinkDown
+        expr: flotilla_peer_link_state{state="open"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} has no link to node {{ $labels.peer }}.
+          runbook_url: docs/operations/runbook.md#peer-link-down
+
+      - alert: FlotillaFrequentElections
+        expr: increase(flotilla_raft_leadership_changes_total[15m]) / flotilla_raft_groups > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} sees frequent leader changes.
+          runbook_url: docs/operations/runbook.md#frequent-elections
+
+      - alert: FlotillaReplicaLagging
+        expr: flotilla_raft_replication_lag_entries > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.peer }} lags behind in stream {{ $labels.stream }}.
+          runbook_url: docs/operations/runbook.md#replica-lagging
+
+      - alert: FlotillaSlowDisk
+        expr: histogram_quantile(0.9, rate(flotilla_persist_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Log writes on node {{ $labels.instance }} are slow.
+          runbook_url: docs/operations/runbook.md#slow-disk
+
+      - alert: FlotillaDiskFilling
+        expr: predict_linear(flotilla_disk_free_bytes[1h], 6 * 3600) < flotilla_disk_min_free_bytes
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of node {{ $labels.instance }} will be full within six hours.
+          runbook_url: docs/operations/runbook.md#disk-filling
+
+      - alert: FlotillaDiskFull
+        expr: flotilla_disk_pressure{state="ok"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} is out of disk space.
+          runbook_url: docs/operations/runbook.md#disk-full
+
+      - alert: FlotillaFileDescriptorsLow
+        expr: process_open_fds{job="flotilla"} / process_max_fds > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} is close to its limit of open files.
+          runbook_url: docs/operations/runbook.md#file-descriptors-low
+
+      - alert: FlotillaBudgetExhausted
+        expr: rate(flotilla_budget_refusals_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} rejects requests because {{ $labels.budget }} is at its limit.
+          runbook_url: docs/operations/runbook.md#budget-exhausted
+
+      - alert: FlotillaEventLoopBlocked
+        expr: flotilla_event_loop_delay_max_seconds > 0.5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The event loop of node {{ $labels.instance }} is delayed.
+          runbook_url: docs/operations/runbook.md#event-loop-blocked
+
+      - alert: FlotillaClockSkew
+        expr: abs(flotilla_clock_skew_seconds) > 2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The clocks of node {{ $labels.instance }} and node {{ $labels.peer }} differ.
+          runbook_url: docs/operations/runbook.md#clock-skew
+
+      - alert: FlotillaCorruptionFound
+        expr: |
+          increase(flotilla_damage_found_total[1d]) > 0
+          or increase(flotilla_replica_quarantines_total[1d]) > 0
+          or (
+            flotilla_damage_found_total + flotilla_replica_quarantines_total + flotilla_new_beginnings_total > 0
+            and time() - process_start_time_seconds < 86400
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} found corrupt data.
+          runbook_url: docs/operations/runbook.md#corruption-found
+
+      - alert: FlotillaReplicaQuarantined
+        expr: flotilla_quarantined_replicas > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} has not replaced a corrupt replica.
+          runbook_url: docs/operations/runbook.md#replica-quarantined
+
+      - alert: FlotillaUnknownOutcomes
+        expr: rate(flotilla_outcomes_unknown_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Appends through node {{ $labels.instance }} keep ending with an unknown outcome.
+          runbook_url: docs/operations/runbook.md#unknown-outcomes
+
+      - alert: FlotillaConsumerGroupStalled
+        expr: max without (instance, pod) (flotilla_consumer_group_backlog_age_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} is over 15 minutes behind.
+          runbook_url: docs/operations/runbook.md#consumer-group-stalled
+
+      - alert: FlotillaEventsParked
+        expr: max without (instance, pod) (flotilla_consumer_group_parked_events) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} has parked events.
+          runbook_url: docs/operations/runbook.md#events-parked
+
+      - alert: FlotillaEventsSkipped
+        expr: max without (instance, pod) (increase(flotilla_consumer_group_skipped_total[1h])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} lost events to retention.
+          runbook_url: docs/operations/runbook.md#events-skipped
+
+      - alert: FlotillaLogLinesDropped
+        expr: increase(flotilla_log_lines_dropped_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} is dropping log lines.
+          runbook_url: docs/operations/runbook.md#log-lines-dropped

@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { delimiter, join } from 'node:path';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
+
+export const EXAMPLES = join(ROOT, 'cluster-examples');
+
+/** Runs a program from the PATH, or one that .ci/run has installed from conda-forge. */
+export function run(program, ...args) {
+  const PATH = [process.env['PATH'], join(ROOT, '.setup/helm/bin')].join(delimiter);
+  return new CommandProcess(program, args, { env: { PATH } }).result();
+}
+
+export async function outputOf(program, ...args) {
+  const { code, stdout, stderr } = await run(program, ...args);
+  assert.equal(code, 0, `${program} failed (see CONTRIBUTING.md if it is missing):\n${stdout}${stderr}`);
+  return stdout;
+}
