@@ -11,6 +11,7 @@ export type Action = Permission['actions'][number];
 export type Account = Get<'/v1/users/{name}'>;
 export type ClusterStatus = Get<'/v1/cluster'>;
 export type Activity = Get<'/v1/cluster/activity'>;
+export type Finding = Get<'/v1/diagnostics'>['findings'][number];
 export type StreamSummary = Get<'/v1/streams'>['streams'][number];
 export type Stream = Get<'/v1/streams/{stream}'>;
 export type Filter = Get<'/v1/streams/{stream}/channels/{name}'>['filter'];

@@ -8,6 +8,7 @@ import { Loaded } from '../ui/feedback.js';
 import { formatBytes, formatCompact, formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.js';
 import { Card, Page, Stat } from '../ui/layout.js';
 import type { Cluster } from './cluster.js';
+import { FindingsCard, FindingsStatus, useFindings } from './findings-card.js';
 import { NodesCard } from './nodes-card.js';
 import { QuarantineCard } from './quarantine-card.js';
 import type { Traffic } from './traffic.js';
@@ -26,10 +27,14 @@ export function OverviewPage({
   streams?: readonly StreamSummary[];
 }): VNode {
   const status = cluster.data?.status;
+  const findings = useFindings(cluster.data?.nodes ?? []);
   const only = streams?.length === 1 ? streams[0] : undefined;
   return (
     <Page
       title="Overview"
+      status={
+        findings.data && !findings.error && !cluster.error ? <FindingsStatus findings={findings.data} /> : undefined
+      }
       subtitle={status && `Cluster ${status.clusterId.slice(0, 8)} · connected to node ${status.actorId}`}
     >
       {only && <Welcome stream={only.name} />}
@@ -62,6 +67,7 @@ export function OverviewPage({
           )
         }
       </Loaded>
+      <FindingsCard query={findings} />
     </Page>
   );
 }

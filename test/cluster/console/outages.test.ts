@@ -36,6 +36,7 @@ describe('the console during outages', () => {
     await third.kill();
     await tab.sees('No quorum for 1 stream: default');
     await tab.sees('Down', tab.row(`Node ${third.actor}`));
+    await tab.sees(new RegExp(`Failure[^]*node ${third.actor}`), tab.card('Diagnostics'));
     await tab.checkAccessibility();
 
     await cluster.start();

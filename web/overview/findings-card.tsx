@@ -1,0 +1,81 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import type { Finding } from '../api/types.js';
+import { type Query, refresh, useQuery } from '../state/query.js';
+import { Button } from '../ui/button.js';
+import { Snippet } from '../ui/copy.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { plural } from '../ui/format.js';
+import { Card, Status } from '../ui/layout.js';
+import { type ClusterNode, healthOf } from './cluster.js';
+
+const CHECK_MS = 60_000;
+const SHOWN_FINDINGS = 50;
+
+/** The checks make every node do some work, so they run rarely, and when a node's health changes. */
+export function useFindings(nodes: readonly ClusterNode[]): Query<readonly Finding[]> {
+  const unhealthy = nodes.filter((node) => healthOf(node).tone !== 'good').length;
+  return useQuery(
+    [],
+    async (signal) => (await dataOf(api.GET('/v1/diagnostics', { signal }))).findings,
+    CHECK_MS,
+    unhealthy,
+  );
+}
+
+export function FindingsStatus({ findings }: { findings: readonly Finding[] }): VNode {
+  const failures = findings.filter(({ severity }) => severity === 'failure').length;
+  if (findings.length === 0) return <Status tone="good" label="All checks pass" />;
+  return (
+    <button type="button" onClick={() => document.getElementById('findings')?.scrollIntoView()}>
+      {failures > 0 ? (
+        <Status tone="bad" label={plural(failures, 'failed check')} />
+      ) : (
+        <Status tone="warning" label={plural(findings.length, 'warning')} />
+      )}
+    </button>
+  );
+}
+
+export function FindingsCard({ query }: { query: Query<readonly Finding[]> }): VNode {
+  return (
+    <Card title="Diagnostics" actions={<Button label="Check again" icon="replay" onClick={refresh} />}>
+      <Loaded query={query}>
+        {(findings) =>
+          findings.length === 0 ? (
+            <Empty icon="check" title="No problems found" />
+          ) : (
+            <ul id="findings" class="findings">
+              {findings.slice(0, SHOWN_FINDINGS).map((finding, index) => (
+                <Item key={index} finding={finding} />
+              ))}
+              {findings.length > SHOWN_FINDINGS && (
+                <li>
+                  <p>
+                    Run <code>flotilla doctor</code> to see all {plural(findings.length, 'finding')}.
+                  </p>
+                </li>
+              )}
+            </ul>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+function Item({ finding: { check, severity, node, stream, evidence, command } }: { finding: Finding }): VNode {
+  return (
+    <li>
+      <div>
+        <p class="actions">
+          {severity === 'failure' ? <Status tone="bad" label="Failure" /> : <Status tone="warning" label="Warning" />}
+          <strong>{check}</strong>
+          <span class="muted">{[node && `node ${node}`, stream && `stream ${stream}`].filter(Boolean).join(', ')}</span>
+        </p>
+        <p>{evidence}</p>
+      </div>
+      <Snippet text={command} />
+    </li>
+  );
+}
