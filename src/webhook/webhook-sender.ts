@@ -9,6 +9,7 @@ import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';
 import { redact } from './custom-headers.js';
 import { signatures } from './signature.js';
+import { traceHeaders } from './trace-headers.js';
 import { WebhookConnections } from './webhook-connections.js';
 
 export interface WebhookSenderOptions {
@@ -110,6 +111,7 @@ export class WebhookSender implements WebhookTransport {
         timestamp,
         text,
       ),
+      ...traceHeaders(event.metadata),
     };
     return { headers, text };
   }

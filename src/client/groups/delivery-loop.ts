@@ -23,7 +23,7 @@ interface Turn<Out, In> {
 
 /**
  * Runs a worker with one slot, whose handler is the body of a loop. Requesting the next event completes the handler.
- * Leaving the loop fails it, because `break`, `return` and `throw` look the same from here.
+ * Leaving the loop fails an unsettled delivery, because `break`, `return` and `throw` look the same from here.
  */
 export function deliveryLoop<Out, In>(
   run: Run<Out, In>,
@@ -70,7 +70,7 @@ async function* handOut<Out, In>(
         yield turn.delivery;
         isDone = true;
       } finally {
-        if (isDone) turn.done();
+        if (isDone || turn.delivery.isSettled) turn.done();
         else turn.failed(new Error('the loop ended before the event was acknowledged'));
       }
     }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { parseEventId } from '../../event/index.js';
+import { type NewEvent, parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/attempts.js';
@@ -10,6 +10,7 @@ import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { Receipt } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
+import { traceSend } from '../tracing/send-span.js';
 import type { Delivered, Refusal } from './delivery.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import { NodeWatch } from './node-watch.js';
@@ -160,6 +161,11 @@ export class Membership {
 
   async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
+    const sending = { stream: this.context.stream, cause: event };
+    return await traceSend(sending, events, (traced) => this.sendResponse(id, traced, options));
+  }
+
+  private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     checkCallSize(events);
     const { body, count, checksum } = packBody(events);
     const receipt = await this.askInTime(answersFor([id], { $case: 'done', value: true }), {

@@ -3,6 +3,8 @@ import { LIMITS } from '../../base/index.js';
 import { shorten } from '../../event/index.js';
 import { Attempts, type ClientContext } from '../connection/attempts.js';
 import { onAbort, pause } from '../connection/signals.js';
+import { traceDelivery } from '../tracing/process-span.js';
+import { registeredTelemetry } from '../tracing/telemetry.js';
 import type { EventForm } from '../typed/event-form.js';
 import { Delivery } from './delivery.js';
 import type { Job } from './job.js';
@@ -128,10 +130,9 @@ export class Worker<Out, In> {
 
   /** Returns true if the handler is asynchronous. */
   private start(job: Job): boolean {
-    const { handler } = this.options;
     const delivery = new Delivery(job, job.delivered, this.group.form);
     try {
-      const result = handler(delivery);
+      const result = this.handle(job, delivery);
       if (typeof result === 'object' && result !== null && 'then' in result) {
         void this.finish(job, delivery, result);
         return true;
@@ -141,6 +142,14 @@ export class Worker<Out, In> {
       this.fail(job, delivery, error);
     }
     return false;
+  }
+
+  private handle(job: Job, delivery: Delivery<Out, In>): unknown {
+    const { handler } = this.options;
+    const telemetry = registeredTelemetry();
+    if (telemetry === undefined) return handler(delivery);
+    const consumer = { stream: this.group.context.stream, group: this.group.name };
+    return traceDelivery(telemetry, consumer, job.delivered, () => handler(delivery));
   }
 
   private async finish(job: Job, delivery: Delivery<Out, In>, result: unknown): Promise<void> {

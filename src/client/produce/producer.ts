@@ -5,6 +5,9 @@ import { checkMaxEventBytes } from '../compat/deprecated-options.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { type CallOptions, signalOf, unlessStopped } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
+import { traceSend } from '../tracing/send-span.js';
+import { registeredTelemetry } from '../tracing/telemetry.js';
+import { UnresolvedSends } from '../tracing/unresolved-sends.js';
 import { type AppendOptions, conditionsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
 import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
@@ -27,12 +30,14 @@ export class Producer implements AsyncDisposable {
   private conditional: BatchSender | undefined;
   private readonly context: ClientContext;
   private readonly onClosed: () => void;
+  private readonly unresolved: UnresolvedSends | undefined;
 
   /** @internal Made by FlotillaClient. */
   constructor(context: ClientContext, identity: ProducerIdentity, onClosed: () => void) {
     this.name = identity.name;
     this.context = context;
     this.onClosed = onClosed;
+    this.unresolved = identity.isOpened ? new UnresolvedSends() : undefined;
     const callsPerBatch = identity.isOpened ? 1 : LIMITS.eventsPerBatch;
     this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedNumbering(identity, pending));
   }
@@ -120,7 +125,9 @@ export class Producer implements AsyncDisposable {
       const conditions = options === undefined ? [] : conditionsOf(options, this.context.stream);
       const signal = options?.signal;
       const sender = conditions.length === 0 || this.sender.numbering.isNamed ? this.sender : this.conditionalSender();
-      return sender.submit(events, checkCallSize(events), conditions, signal);
+      if (registeredTelemetry() === undefined) return sender.submit(events, checkCallSize(events), conditions, signal);
+      const sending = { stream: this.context.stream, unresolved: this.unresolved };
+      return traceSend(sending, events, (traced) => sender.submit(traced, checkCallSize(traced), conditions, signal));
     } catch (error) {
       return Promise.reject(error);
     }

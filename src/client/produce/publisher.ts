@@ -1,9 +1,11 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import type { NewEvent } from '../../event/index.js';
 import { RpcClient } from '../../rpc/index.js';
 import { packBody, proto } from '../../wire/index.js';
 import { Attempts, type ClientContext } from '../connection/attempts.js';
 import { KEEPALIVE } from '../connection/connection-pool.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
+import { traceSend } from '../tracing/send-span.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
 
 const EVENT = proto.EventServiceDefinition;
@@ -26,6 +28,10 @@ export class Publisher {
   async publish(inputs: readonly EventInput[], options: CallOptions = {}): Promise<number> {
     const signal = signalOf(options);
     const events = toNewEvents(Array.isArray(inputs) ? inputs.map(withoutDurable) : inputs);
+    return await traceSend(this.context, events, (traced) => this.enqueue(traced, signal));
+  }
+
+  private async enqueue(events: readonly NewEvent[], signal: AbortSignal | undefined): Promise<number> {
     const bytes = checkCallSize(events);
     if (this.waitingBytes > 0 && this.waitingBytes + bytes > LIMITS.clientBufferBytes)
       throw new FlotillaError(

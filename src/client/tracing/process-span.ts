@@ -1,0 +1,69 @@
+import type { Attributes, Context } from '@opentelemetry/api';
+import { attributesOf, type Described, linksOf } from './span-details.js';
+import { endWithError, SPAN_KIND, spanContextOf, type Telemetry } from './telemetry.js';
+
+interface Delivered {
+  readonly attempt: number;
+  readonly event: Described & { readonly id: string };
+}
+
+/** The context of each delivered event's process span. */
+const PROCESSING = new WeakMap<object, Context>();
+
+/** Runs a consumer group's handler in a process span that continues the producer's trace. */
+export function traceDelivery(
+  telemetry: Telemetry,
+  { stream, group }: { readonly stream: string; readonly group: string },
+  { event, attempt }: Delivered,
+  handle: () => unknown,
+): unknown {
+  const attributes = {
+    'messaging.consumer.group.name': group,
+    'messaging.message.id': event.id,
+    'messaging.flotilla.delivery.attempt': attempt,
+  };
+  const parent = telemetry.extract(event.metadata);
+  return traceProcess(telemetry, { stream, events: [event], attributes, parent }, (context) => {
+    PROCESSING.set(event, context);
+    return handle();
+  });
+}
+
+/** The parent of a send span. A `for await` loop cannot make the process span active, so a response looks it up. */
+export function parentOfSend({ active }: Telemetry, cause: object | undefined): Context {
+  const processing = cause && PROCESSING.get(cause);
+  if (processing === undefined) return active;
+  return spanContextOf(active)?.traceId === spanContextOf(processing)?.traceId ? active : processing;
+}
+
+interface Processing {
+  readonly stream: string;
+  readonly events: readonly Described[];
+  readonly attributes: Attributes;
+  readonly parent: Context;
+}
+
+/** A synchronous handler stays synchronous. */
+function traceProcess(telemetry: Telemetry, processing: Processing, handle: (context: Context) => unknown): unknown {
+  const { stream, events, parent } = processing;
+  const attributes = { ...attributesOf(events), ...processing.attributes };
+  const options = { kind: SPAN_KIND.consumer, attributes, links: linksOf(telemetry, events) };
+  const [span, context] = telemetry.start('process', stream, options, parent);
+  const succeed = (result: unknown): unknown => {
+    span.end();
+    return result;
+  };
+  const fail = (error: unknown): never => {
+    endWithError(span, error);
+    throw error;
+  };
+  return telemetry.runIn(context, () => {
+    try {
+      const result = handle(context);
+      const isPending = typeof result === 'object' && result !== null && 'then' in result;
+      return isPending ? Promise.resolve(result).then(succeed, fail) : succeed(result);
+    } catch (error) {
+      return fail(error);
+    }
+  });
+}
