@@ -84,6 +84,8 @@ export const LONG = [
   'test/package/newest-node.test.ts',
   'test/package/install.test.ts',
   'test/package/python.test.ts',
+  'test/package/postgres-projection.test.ts',
+  'test/cluster/derived/replicas.test.ts',
   'test/sim/coverage.test.ts',
   'test/sim/planted-bugs.test.ts',
   'test/storage/crash.test.ts',

@@ -3,6 +3,7 @@ import { CLIENT_LIMITS } from './client-limits.js';
 import { CONSUMER_LIMITS } from './consumer-limits.js';
 import { HTTP_LIMITS } from './http-limits.js';
 import { INDEX_LIMITS } from './index-limits.js';
+import { PROJECTION_LIMITS } from './projection-limits.js';
 import { SCHEDULE_LIMITS } from './schedule-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
 import { WEBHOOK_LIMITS } from './webhook-limits.js';
@@ -375,6 +376,7 @@ export const LIMITS = {
   ...CONSUMER_LIMITS,
   ...HTTP_LIMITS,
   ...INDEX_LIMITS,
+  ...PROJECTION_LIMITS,
   ...SCHEDULE_LIMITS,
   ...TIME_LIMITS,
   ...WEBHOOK_LIMITS,

@@ -22,6 +22,10 @@ import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
+import { stopProjections } from './projections/instance.js';
+import { Projection } from './projections/projection.js';
+import { type ProjectionInfo, projectionsOf } from './projections/projection-info.js';
+import type { ProjectionOptions } from './projections/projection-options.js';
 import { type Event, EventIterator } from './read/event.js';
 import { EventRead } from './read/event-read.js';
 import { getEvent } from './read/get-event.js';
@@ -138,6 +142,20 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve, options });
   }
 
+  /**
+   * Returns a handle to a projection without contacting the cluster. See {@link Projection.run}.
+   * @example
+   * await client.projection('totals', { glob: '/orders/**' }).run((events) => addToTotals(events));
+   */
+  projection(name: string, options: ProjectionOptions = {}): Projection {
+    return new Projection(this.context, name, options, AS_IT_IS);
+  }
+
+  /** Lists the stream's projections by name. */
+  projections(options: CallOptions = {}): Promise<ProjectionInfo[]> {
+    return projectionsOf(this.context, options);
+  }
+
   /** Returns a client that checks events at compile time and at run time. See {@link defineEvents}. */
   typed<Schemas extends EventSchemas>(events: EventDefinitions<Schemas>): TypedClient<Schemas> {
     return new TypedClient(this, this.context, events);
@@ -247,6 +265,8 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   /** Ends reads with CANCELLED, stops workers, waits for pending appends to complete or time out, and disconnects. */
   async close(): Promise<void> {
+    const stopping = stopProjections(this.context);
+    if (stopping !== undefined) await stopping;
     this.closing.abort();
     this.context.pool.close(clientClosed());
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));

@@ -21,6 +21,7 @@ export type {
 } from './admin.js';
 export { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
 export type { AggregateScope } from './aggregates/scope.js';
+export type { SnapshotOptions } from './aggregates/snapshots.js';
 export { Channel, type ChannelInfo } from './channel.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';
@@ -39,6 +40,18 @@ export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/ap
 export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
 export { Receipt } from './produce/receipt.js';
+export { Projection } from './projections/projection.js';
+export type { ProjectionInfo } from './projections/projection-info.js';
+export type {
+  CheckpointStore,
+  ProjectionContext,
+  ProjectionHandler,
+  ProjectionOptions,
+  ProjectionProgress,
+  ProjectionRunOptions,
+  ProjectionWaitOptions,
+  RebuildOptions,
+} from './projections/projection-options.js';
 export type { CatalogueCopy } from './read/catalogue-read.js';
 export { Event, EventIterator } from './read/event.js';
 export type { LogOptions, LogPart, LogStart } from './read/log-read.js';

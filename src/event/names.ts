@@ -97,6 +97,11 @@ export function checkAccountName(name: string, field: string): void {
   checkName(name, LIMITS.accountNameLength, 'the name of an API key or a user', field);
 }
 
+/** Also checks the names of projection instances and aggregate snapshots. Throws INVALID_ARGUMENT. */
+export function checkProjectionName(name: string, field: string): void {
+  checkName(name, LIMITS.projectionNameLength, 'a name', field);
+}
+
 function checkName(name: string, lengthMax: number, what: string, field: string): void {
   if (name.length <= lengthMax && /^[A-Za-z0-9._-]+$/.test(name)) return;
   throw invalidArgument(

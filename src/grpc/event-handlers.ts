@@ -66,7 +66,16 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
     case 'started': {
       const { incarnation, endId, confirmed, firstCounter = 0 } = part;
       const id = endId === undefined ? '' : formatEventId(endId);
-      return { $case: 'started', value: { incarnation, endId: id, confirmed, firstCounter } };
+      const { found, maySave: maySaveSnapshot = false } = part.snapshot ?? {};
+      const snapshot = found && {
+        firstCounter: found.firstCounter,
+        lastId: formatEventId(found.lastId),
+        state: found.state,
+      };
+      return {
+        $case: 'started',
+        value: { incarnation, endId: id, confirmed, firstCounter, snapshot, maySaveSnapshot },
+      };
     }
     case 'events':
       return { $case: 'events', value: { events: part.events.map(eventToProto) } };

@@ -5,6 +5,7 @@ import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { LegacyClients } from './compat/legacy-clients.js';
+import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
 import { diagnosticsHandlers } from './diagnostics-handlers.js';
 import { eventHandlers, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
@@ -27,6 +28,8 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
   server.add(proto.ScheduleServiceDefinition, scheduleHandlers(service.schedule));
+  server.add(proto.ProjectionServiceDefinition, projectionHandlers(service.projections));
+  server.add(proto.AggregateServiceDefinition, aggregateHandlers(service.aggregates));
   server.add(...legacy.streams(streamHandlers(streams)));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));

@@ -39,6 +39,8 @@ const STREAM_KINDS = {
   'log-time': { code: 6, since: 1, isTakenUnderPressure: true },
   group: { code: 13, since: 1, isTakenUnderPressure: true },
   channel: { code: 14, since: 1 },
+  projection: { code: 15, since: VERSION_4, isTakenUnderPressure: true },
+  'aggregate-snapshot': { code: 26, since: VERSION_4 },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** The kinds that the cluster's machine knows. */

@@ -25,6 +25,8 @@ export type * from './consumers/groups.js';
 export type * from './consumers/member-messages.js';
 export type { ScheduleUseCases } from './consumers/schedule.js';
 export type * from './consumers/webhooks.js';
+export type { AggregateUseCases } from './derived/aggregates.js';
+export type { ProjectionStatus, ProjectionUseCases } from './derived/projections.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';
 export {

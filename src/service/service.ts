@@ -14,6 +14,8 @@ import { StatusUseCases } from './cluster/status-events.js';
 import { GroupUseCases } from './consumers/groups.js';
 import { ScheduleUseCases } from './consumers/schedule.js';
 import { WebhookUseCases } from './consumers/webhooks.js';
+import { AggregateUseCases } from './derived/aggregates.js';
+import { ProjectionUseCases } from './derived/projections.js';
 import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics.js';
 import { Intake } from './produce/intake.js';
 import type { OnBatchFailed } from './produce/produce-session.js';
@@ -65,6 +67,8 @@ export class Service {
   readonly channels: ChannelUseCases;
   readonly webhooks: WebhookUseCases;
   readonly schedule: ScheduleUseCases;
+  readonly projections: ProjectionUseCases;
+  readonly aggregates: AggregateUseCases;
   /** Handles calls forwarded by other nodes. */
   readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
@@ -89,6 +93,8 @@ export class Service {
     this.channels = new ChannelUseCases(streams, calls);
     this.webhooks = new WebhookUseCases(calls, view);
     this.schedule = new ScheduleUseCases(calls.leader, reading, view);
+    this.projections = new ProjectionUseCases(calls.leader, view);
+    this.aggregates = new AggregateUseCases(calls.leader, view);
     this.traces = new TraceUseCases(streams, reading, calls);
     this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
     this.activity = new ActivityUseCases(view, calls.leader, metrics, options.space);

@@ -29,6 +29,7 @@ import {
 } from '../machine/stream/index.js';
 import { Arrivals } from '../raft-group/index.js';
 import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { BatchLine } from './batch-line.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
@@ -45,6 +46,7 @@ import { LogPositions } from './log-positions.js';
 import { LogTimeKeeper } from './log-time-keeper.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
+import { Projections } from './projections.js';
 import { inTurns } from './read-turns.js';
 import { Retention } from './retention.js';
 import { refusalByAge, requireScheduling } from './schedule/schedule-checks.js';
@@ -67,6 +69,8 @@ export class Stream {
   readonly arrivals: Arrivals;
   readonly index: EventIndex;
   readonly events: EventLookup;
+  readonly aggregateSnapshots: AggregateSnapshots;
+  readonly projections: Projections;
   private readonly options: StreamOptions;
   private readonly startedMs: number;
   private readonly positions: LogPositions;
@@ -94,6 +98,8 @@ export class Stream {
     const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal });
     this.index = index;
     this.events = new EventLookup(group, index);
+    this.aggregateSnapshots = new AggregateSnapshots(options, index);
+    this.projections = new Projections(options);
     this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
     this.checks = new EventChecks({ group, turns });
     const consumers = new Consumers({ group, clock, budget, index, activeVersion }, (progress, batch) =>

@@ -5,6 +5,7 @@ export * from './batch/last-events.js';
 export * from './batch/packed-body.js';
 export * from './batch/payload.js';
 export * from './batch/record.js';
+export { packState, unpackState } from './batch/structured-state.js';
 export * from './filter/filter.js';
 export { parseAbsoluteTime, parsePointInTime } from './filter/point-in-time.js';
 export * from './filter/times.js';

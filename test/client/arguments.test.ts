@@ -14,6 +14,7 @@ type Call = Exclude<
   | 'channel'
   | 'webhook'
   | 'aggregate'
+  | 'projection'
   | 'typed'
   | 'access'
   | typeof Symbol.asyncDispose
@@ -49,6 +50,7 @@ const WRONG_READS: Wrong = [
 ];
 
 const WRONG: Readonly<Record<Call, Wrong>> = {
+  projections: [],
   scheduled: [[[{ limit: -1 }], 'limit: ']],
   cancelScheduled: [
     [[5], 'id: '],
@@ -202,6 +204,7 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   diagnose: [],
   groups: [],
   channels: [],
+  projections: [],
   scheduled: [],
   cancelScheduled: ['1.1'],
   webhooks: [],

@@ -33,10 +33,11 @@ test('every call is told that changes what operators look after, makes a copy of
   assert.deepEqual(calls.sort(), [
     ...'BalanceStreams CancelScheduled'.split(' '),
     ...'ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(' '),
-    ...'CreateWebhook DeleteChannel DeleteGroup DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
+    ...'CreateWebhook DeleteChannel DeleteGroup DeleteProjection'.split(' '),
+    ...'DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
     ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseGroup PauseWebhook'.split(' '),
-    ...'ReadCatalogue ReadLog RemoveMember ReplayParked'.split(' '),
-    ...'ResetGroup RestoreLog ResumeGroup ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
+    ...'ReadCatalogue ReadLog RemoveMember ReplayParked ResetGroup ResetProjection'.split(' '),
+    ...'RestoreLog ResumeGroup ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
     ...'SetGroup SetPassword SetStream SetWebhook TestWebhook TransferLeadership'.split(' '),
   ]);
 });

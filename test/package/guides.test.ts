@@ -9,7 +9,14 @@ import { packedPackage, ROOT } from './packed-package.js';
 const { folder, installed } = await packedPackage();
 symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
 
-for (const guide of ['getting-started', 'guides/event-sourcing', 'guides/jobs', 'guides/unique'])
+for (const guide of [
+  'getting-started',
+  'guides/event-sourcing',
+  'guides/jobs',
+  'guides/unique',
+  'guides/projections',
+  'guides/snapshots',
+])
   test(
     `the programs and commands of docs/${guide}.md print what it says`,
     withReadyCluster({ nodes: 1 }, async (cluster) => {

@@ -15,6 +15,8 @@ import { warnOnce } from '../warnings.js';
 import { Contender } from './contention.js';
 import { checkHistory } from './history.js';
 import { type AggregateScope, Scope } from './scope.js';
+import { SnapshotRead } from './snapshot-read.js';
+import { type SnapshotOptions, Snapshots } from './snapshots.js';
 import { isObject, StateCopy } from './state-copy.js';
 
 export interface AggregateOptions<State = unknown> {
@@ -25,9 +27,11 @@ export interface AggregateOptions<State = unknown> {
   readonly history?: 'complete' | 'partial' | undefined;
   /** Copies the initial state for each load. The default copies plain data deeply, but shares class instances. */
   readonly clone?: ((initial: State) => State) | undefined;
+  /** Stores snapshots of the state in the stream, so that a load reads only the events since the last one. */
+  readonly snapshot?: SnapshotOptions<State> | undefined;
 }
 
-const checkAggregateOptions = optionsCheck<AggregateOptions>({ history: 'any', clone: 'function' });
+const checkAggregateOptions = optionsCheck<AggregateOptions>({ history: 'any', clone: 'function', snapshot: 'any' });
 
 interface Definition<State, Out> {
   readonly of: AggregateScope;
@@ -71,6 +75,7 @@ export class Aggregate<State, Out, In> {
   private readonly scope: Scope;
   private readonly history: AggregateOptions['history'];
   private readonly clone: AggregateOptions<State>['clone'];
+  private readonly snapshots: Snapshots<State> | undefined;
   private readonly initial: State;
   private readonly evolve: Evolve<State, Out>;
 
@@ -85,6 +90,7 @@ export class Aggregate<State, Out, In> {
     if (options !== undefined) checkAggregateOptions(options, 'options', context.stream);
     this.history = wordOf(options?.history, ['complete', 'partial'], 'history');
     this.clone = options?.clone;
+    this.snapshots = options?.snapshot === undefined ? undefined : new Snapshots(context, options.snapshot);
     this.source = source;
     this.context = context;
     this.form = form;
@@ -206,7 +212,7 @@ export class Aggregate<State, Out, In> {
     signal: AbortSignal | undefined,
     earlier?: Loaded<State>,
   ): Promise<Loaded<State>> {
-    const { context, scope, initial, clone, history } = this;
+    const { context, scope, initial, clone, history, snapshots } = this;
     const globs = scope.readGlobs;
     const copy = earlier === undefined && clone === undefined && isObject(initial) ? new StateCopy(initial) : undefined;
     let { state, version, endId } = earlier ?? {
@@ -219,17 +225,26 @@ export class Aggregate<State, Out, In> {
       if (!started.confirmed && consistency !== 'local') warnOnce(UNCONFIRMED);
     };
     const startAfter = earlier && positionOf(earlier);
-    const read = new EventRead(context, { glob: globs, startAfter, consistency, onStarted, signal });
+    const options = { glob: globs, startAfter, consistency, onStarted, signal };
+    const fromSnapshot =
+      snapshots === undefined || earlier !== undefined
+        ? undefined
+        : new SnapshotRead(context, options, snapshots, (saved, counter) => {
+            state = saved;
+            version = counter;
+          });
+    const read = fromSnapshot ?? new EventRead(context, options);
     for await (const event of new EventIterator(readInTurn(context, () => read))) {
       scope.include(event.namespace);
+      if (scope.readGlobs !== globs) break;
       state = this.evolve(state, this.form.decode(event));
       version = event.counter;
     }
     if (scope.readGlobs !== globs) return await this.load(consistency, signal);
-    if (copy?.mutatedInstance !== undefined) warnOnce(MUTATED);
-    if (state instanceof Promise || (state === undefined && initial !== undefined)) warnOnce(NO_STATE);
+    const isSound = checkState(state, initial, copy);
     if (read.firstCounter !== 1 && startAfter === undefined && history !== 'partial')
       await checkHistory(context, read.firstCounter, history === 'complete', signal);
+    if (fromSnapshot !== undefined && isSound) await fromSnapshot.saveIfDue(state);
     return { state, version, endId, isLocal: consistency === 'local', globs, undecided: undefined };
   }
 }
@@ -239,6 +254,15 @@ const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must
 const MUTATED =
   "evolve modified a class instance in an aggregate's initial state, so later loads start from the wrong state; " +
   'return a new instance, or pass the clone option';
+
+/** Warns about mistakes in `evolve`, and returns whether it found none. */
+function checkState<State>(state: State, initial: State, copy: StateCopy<State> | undefined): boolean {
+  const isMutated = copy?.mutatedInstance !== undefined;
+  const isMissing = state instanceof Promise || (state === undefined && initial !== undefined);
+  if (isMutated) warnOnce(MUTATED);
+  if (isMissing) warnOnce(NO_STATE);
+  return !isMutated && !isMissing;
+}
 
 /**
  * The id after which an event would be new to the state. The end of the read is better than the aggregate's last event:

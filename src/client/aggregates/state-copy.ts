@@ -67,11 +67,15 @@ export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
+export function isFrozenConstant(value: object): boolean {
+  return Object.isFrozen(value) && !Object.values(value).some(isObject);
+}
+
 /** Containers are filled later. Undefined if the value cannot be copied. */
 function shallowCopyOf(value: object): object | undefined {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === null || Object.getPrototypeOf(prototype) === null)
-    return Object.isFrozen(value) && !Object.values(value).some(isObject) ? value : Object.create(prototype);
+    return isFrozenConstant(value) ? value : Object.create(prototype);
   if (prototype === Array.prototype) return [...(value as unknown[])];
   if (prototype === Map.prototype) return new Map();
   if (prototype === Set.prototype) return new Set();

@@ -36,7 +36,13 @@ export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest)
   const { context, address, connectTimeoutMs, beginTimeoutMs: timeoutMs } = attempt;
   const lane = laneOf(request);
   const openPlain = (): Responses<proto.ReadResponse> =>
-    plainResponses(attempt, proto.EventServiceDefinition, 'read', request, { lane, beginsAtOnce: true });
+    plainResponses(
+      attempt,
+      proto.EventServiceDefinition,
+      'read',
+      { ...request, snapshotKey: '' },
+      { lane, beginsAtOnce: true },
+    );
   // A node without multiplexing would ignore `latest` and return every event.
   if (!request.latest && !context.pool.mayMultiplex(address, lane)) return openPlain();
   const windowBytes = lane === 'bulk' ? LIMITS.readWindowBytes : LIMITS.readAheadBytes;

@@ -139,5 +139,6 @@ export function requestOf(stream: string, options: ReadOptions): proto.ReadReque
     checkpoints: options.tail === true,
     packed: true,
     incarnation: '',
+    snapshotKey: '',
   };
 }

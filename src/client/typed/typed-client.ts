@@ -8,6 +8,8 @@ import type { OptionsCheck } from '../option-check.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
+import { Projection } from '../projections/projection.js';
+import { checkProjectionOptions, type ProjectionOptions } from '../projections/projection-options.js';
 import type { Event, EventIterator } from '../read/event.js';
 import { checkReadOptions, type ReadOptions } from '../read/read-options.js';
 import type { EventDefinitions } from './event-definitions.js';
@@ -95,6 +97,17 @@ export class TypedClient<Schemas extends EventSchemas> {
     options: WithGlob<GroupOptions, Glob> = {},
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
     return new ConsumerGroup(this.context, name, this.selecting(options, checkGroupOptions), this.formOf<Glob>());
+  }
+
+  /**
+   * Returns a projection of the defined events, or those that match a glob. See {@link FlotillaClient.projection}. An
+   * event that does not match its definition ends the run with UNEXPECTED_EVENT.
+   */
+  projection<const Glob extends string = string>(
+    name: string,
+    options: WithGlob<ProjectionOptions, Glob> = {},
+  ): Projection<EventAt<Schemas, Glob>> {
+    return new Projection(this.context, name, this.selecting(options, checkProjectionOptions), this.formOf<Glob>());
   }
 
   /** Returns an aggregate over typed events. See {@link FlotillaClient.aggregate}. */

@@ -15,10 +15,12 @@ import {
 } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command } from '../state-machine.js';
+import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';
 import { type ChannelChange, encodeChannelChange } from './channels.js';
 import { encodeGroupChange, type GroupChange, groupKey } from './consumer-groups.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
+import type { ProjectionChange } from './projections.js';
 import type { NewestEvent, UnplacedEvents } from './recent-events.js';
 import type { EncodedScheduleUpdate } from './schedule.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
@@ -207,7 +209,7 @@ export interface ChangeSettingsCommand extends Command {
 
 /** Changes something else of the stream's state. */
 export interface StateCommand extends Command {
-  readonly kind: 'log-begin' | 'log-time' | 'channel';
+  readonly kind: 'log-begin' | 'log-time' | 'channel' | 'projection' | 'aggregate-snapshot';
   readonly payload: Uint8Array;
 }
 
@@ -267,6 +269,14 @@ export function groupCommand(actor: ActorId, change: GroupChange): GroupCommand 
 /** Makes or deletes a channel. */
 export function channelCommand(actor: ActorId, change: ChannelChange): StateCommand {
   return stateCommand('channel', actor, encodeChannelChange(change));
+}
+
+export function projectionCommand(actor: ActorId, change: ProjectionChange): StateCommand {
+  return stateCommand('projection', actor, encodeContent(change));
+}
+
+export function snapshotCommand(actor: ActorId, snapshot: AggregateSnapshot): StateCommand {
+  return stateCommand('aggregate-snapshot', actor, encodeAggregateSnapshot(snapshot));
 }
 
 /** A producer of a name is opened anew: a holder of an earlier epoch is refused from then on. */

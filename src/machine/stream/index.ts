@@ -1,3 +1,4 @@
+export * from './aggregate-snapshots.js';
 export * from './channels.js';
 export * from './commands.js';
 export * from './consumer-groups.js';
@@ -6,6 +7,7 @@ export type { BatchBody, KnownBatch } from './known-batches.js';
 export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, marksLegacyRange, rulesAfter } from './legacy/index.js';
 export * from './log-time.js';
 export * from './producers.js';
+export * from './projections.js';
 export * from './recent-events.js';
 export * from './schedule.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';

@@ -36,6 +36,7 @@ import {
 import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
+import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
 import { type ScheduleState, scheduleAfter, scheduleAfterRetention } from './schedule.js';
 import { changedValidation, type Validation } from './validation.js';
 
@@ -55,6 +56,8 @@ interface State {
   /** By name; another array after each change. */
   channels: readonly Channel[];
   schedule: ScheduleState | undefined;
+  /** Undefined if the stream never had one. */
+  projections: readonly Projection[] | undefined;
 }
 
 /** The line before the producers; what has nothing to say is left out. */
@@ -118,6 +121,7 @@ export class StreamMachine implements StateMachine {
         begin,
         channels: [],
         schedule: undefined,
+        projections: undefined,
       },
       new ProducerTable(),
     );
@@ -137,10 +141,22 @@ export class StreamMachine implements StateMachine {
       producers = rest;
       return { ...group, ...decodeContent<Pick<ConsumerGroup, 'attempts'>>('the attempts of a webhook', attempts) };
     });
-    const { index, nextCounter, timeMs, settings, validation, begin, schedule } = state;
+    const { index, nextCounter, timeMs, settings, validation, begin, schedule, projections } = state;
     const { producersMs = timeMs, corrections = [], channels = [] } = state;
     const machine = new StreamMachine(
-      { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels, schedule },
+      {
+        index,
+        nextCounter,
+        timeMs,
+        producersMs,
+        corrections,
+        settings,
+        validation,
+        begin,
+        channels,
+        schedule,
+        projections,
+      },
       ProducerTable.decode(producers),
       groups && new ConsumerGroups(all, groups.generation),
     );
@@ -166,6 +182,7 @@ export class StreamMachine implements StateMachine {
       begin: { firstCounter: begin.firstCounter, index: begin.index },
       ...(channels.length === 0 ? {} : { channels }),
       schedule: this.state.schedule,
+      projections: this.state.projections,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
     });
@@ -232,6 +249,11 @@ export class StreamMachine implements StateMachine {
     return this.state.schedule;
   }
 
+  /** Sorted by name. */
+  get projections(): readonly Projection[] {
+    return this.state.projections ?? [];
+  }
+
   /** Whether the producer rules of release a8c31cb are in force. */
   get isLegacy(): boolean {
     return this.legacy !== undefined;
@@ -286,6 +308,11 @@ export class StreamMachine implements StateMachine {
         return;
       case 'channel':
         this.state.channels = changedChannels(this.state.channels, decodeChannelChange(payload), index);
+        return;
+      case 'projection':
+        this.state.projections = changedProjections(this.projections, decodeProjectionChange(payload), index);
+        return;
+      case 'aggregate-snapshot':
         return;
       case 'producer':
         (this.legacy ?? this.table).open(decodeOpenProducer(payload), producersMs);

@@ -22,8 +22,8 @@ export function recordNeedsVersion4(record: Pick<CommittedRecord, 'kind' | 'payl
 }
 
 /** The same for the state in a checkpoint. */
-export function stateNeedsVersion4({ isLegacy, groups, schedule }: StreamMachine): boolean {
-  if (isLegacy || schedule !== undefined) return true;
+export function stateNeedsVersion4({ isLegacy, groups, schedule, projections }: StreamMachine): boolean {
+  if (isLegacy || schedule !== undefined || projections.length > 0) return true;
   return groups
     .all()
     .some(({ deferred, isPaused, webhook }) => deferred !== undefined || isPaused === true || hasNewSettings(webhook));

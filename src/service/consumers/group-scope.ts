@@ -39,6 +39,6 @@ export function filterWithin(filter: FilterTerms, scope: Scope | undefined): Fil
   );
 }
 
-function selectsWithin({ globs = [], ignoreCase = false }: FilterTerms, scope: Scope): boolean {
+export function selectsWithin({ globs = [], ignoreCase = false }: FilterTerms, scope: Scope): boolean {
   return !ignoreCase && globs.length > 0 && globs.every((glob) => isCoveredBy(scope, glob));
 }

@@ -175,9 +175,9 @@ export class GroupUseCases {
 export function onConfirmedLeader<Request, Answer>(
   run: (stream: Stream, request: Request, scope?: Scope, signal?: AbortSignal) => Answer | Promise<Answer>,
 ): LeaderUseCase<Request, Answer>['run'] {
-  return async (stream, ...call) => {
+  return async (stream, request, scope, signal) => {
     await stream.group.confirmReadIndex();
-    return await run(stream, ...call);
+    return await run(stream, request, scope, signal);
   };
 }
 

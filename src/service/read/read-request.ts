@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { invalidArgument } from '../../base/index.js';
 import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../../event/index.js';
+import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Heard, Stream } from '../../stream/index.js';
 import { compileFilter, type Filter, type FilterTerms, LATEST_TIMESTAMP_MS } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
@@ -51,6 +52,8 @@ export interface ReadRequest {
   readonly checkpoints?: boolean;
   /** Deliver fully matching batches in their stored form. */
   readonly packed?: boolean;
+  /** Start after the aggregate snapshot with this key, if there is one. */
+  readonly snapshotKey?: string;
 }
 
 /** What a reader asked for, checked as far as that needs no reading. No limit, and no last so many, are Infinity. */
@@ -127,9 +130,17 @@ function checkCombination(request: ReadRequest): void {
     [fromNow && latest, 'latest: cannot be combined with from_now, which skips all stored events'],
     [nonDurable && !tail, 'non_durable: requires tail'],
     [fromNow && last !== 0, 'last: cannot be combined with from_now'],
+    [Boolean(request.snapshotKey) && isPartial(request), 'snapshot_key: can only be combined with globs'],
   ];
   const met = contradictions.find(([holds]) => holds);
   if (met !== undefined) throw invalidArgument(met[1]);
+}
+
+/** Whether a read returns anything other than all stored events of its globs, in order. */
+function isPartial(request: ReadRequest): boolean {
+  const { startAfter, startAt, endBefore, endAt, sinceMs, untilMs, limit, last, latest, backwards, tail } = request;
+  const options = [startAfter, startAt, endBefore, endAt, sinceMs, untilMs, limit, last, latest, backwards, tail];
+  return options.some(Boolean) || hasTerms({ ...request.filter, globs: [] });
 }
 
 function hasTerms({ globs = [], exclude = [], types = [], where = [], ignoreCase = false }: FilterTerms): boolean {
@@ -183,6 +194,8 @@ export interface ReadStarted {
   readonly confirmed: boolean;
   /** The counter of the first retained event. Absent if a node older than 0.2.0 serves the read. */
   readonly firstCounter?: number;
+  /** Only in a read with `snapshotKey`. If a snapshot was found, the read starts after it. */
+  readonly snapshot?: { readonly found: AggregateSnapshot | undefined; readonly maySave: boolean };
 }
 
 /** The reader, which takes at its own pace. */

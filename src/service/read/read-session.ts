@@ -3,6 +3,7 @@ import { type EventId, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import { inTurns, type Listener, type LogMatches, type Search, type Stream } from '../../stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
+import type { SnapshotAccess } from '../derived/snapshot-access.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
 import {
@@ -57,12 +58,14 @@ export class ReadSession {
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
   }
 
-  async run(): Promise<void> {
+  async run(access?: SnapshotAccess): Promise<void> {
     const { plan, stream, reader, chunks } = this;
     if (reader.isDue) await reader.next();
     const end = await this.findEnd();
     if (reader.isDue) await reader.next();
-    const range = await resolveRange(stream, plan, end.index, reader);
+    const found = access && (await reader.step(() => stream.aggregateSnapshots.find(access.key, end.index, reader)));
+    const whole = await resolveRange(stream, plan, end.index, reader);
+    const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
     await this.sink.send({
       kind: 'started',
@@ -70,6 +73,7 @@ export class ReadSession {
       endId: await this.endId(end.index),
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
+      ...(access && { snapshot: { found, maySave: access.maySave && stream.aggregateSnapshots.isAvailable } }),
     });
     try {
       await this.send(range, latest);

@@ -15,7 +15,13 @@ export interface LeaderUseCase<Request, Answer, What extends Led = Stream> {
   /** It also serves callers that may see only some namespaces: `run` gets their scope. */
   readonly isNarrowed?: true;
   /** On the leader. Request and answer are plain data. */
-  readonly run: (led: What, request: Request, scope: Scope | undefined, signal?: AbortSignal) => Promise<Answer>;
+  readonly run: (
+    led: What,
+    request: Request,
+    scope: Scope | undefined,
+    signal: AbortSignal | undefined,
+    caller: Caller,
+  ) => Promise<Answer>;
 }
 
 /** Names the node that is to do it. */
@@ -75,7 +81,7 @@ export class LeaderCalls {
       // Only once: where the replica has gone meanwhile, what was done must not be answered with a refusal.
       const led = await find(request);
       const answer = await pointingAtLeader(this.streams, led, async () => {
-        if (led.group.role === 'leader') return await run(led, request, scope, signal);
+        if (led.group.role === 'leader') return await run(led, request, scope, signal, caller);
         const done = await this.ask<Request, Answer>(leaderElsewhere(led, caller), useCase, caller, request, signal);
         // Whoever asks this node next finds what has come of the call. The wait fails only where this replica has
         // ended: then nobody can ask it, and the leader's answer holds all the same.

@@ -8,6 +8,7 @@ import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import { countEvents } from '../auth/rate-limits.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
+import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
   arrivedBatch,
   type Intake,
@@ -168,12 +169,21 @@ export class EventUseCases {
   }
 
   private async readHere(caller: Caller, request: ReadRequest, sink: ReadSink, signal: AbortSignal): Promise<void> {
-    const { channel = '' } = request;
+    const { channel = '', snapshotKey = '' } = request;
     const scope = namespacesFor(caller, channel === '' ? 'read' : 'consume', request.stream);
     const { intake, streams, reading, metrics } = this.options;
     intake.requireOpen();
     const stream = await findStream(streams, request.stream);
     const plan = planRead(request, stream, scope);
+    const snapshot =
+      snapshotKey === ''
+        ? undefined
+        : snapshotAccess(
+            stream,
+            { stream: request.stream, snapshotKey, globs: request.filter?.globs ?? [] },
+            caller,
+            scope,
+          );
     const onSent = (events: number, bytes: number): void => {
       metrics.eventsOut.inc(events);
       metrics.bytesOut.inc(bytes);
@@ -186,7 +196,7 @@ export class EventUseCases {
         reader: new Reader(reading, ended),
         tails: this.tails,
         onSent,
-      }).run();
+      }).run(snapshot);
     const subscribe = async (): Promise<void> => {
       const found = await findChannel(stream, channel, plan.consistency === 'local');
       const filter = filterFor(found.filter, scope, compileStoredFilter);

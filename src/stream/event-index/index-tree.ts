@@ -3,6 +3,7 @@ import { present } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { LogTail } from '../../wire/index.js';
 import { inTurns } from '../read-turns.js';
+import { verified } from './block.js';
 import type { IndexBudget } from './budget.js';
 import { CopyFiles } from './copy-files.js';
 import { readCopy } from './event-copy.js';
@@ -106,6 +107,10 @@ export class IndexTree {
     const decode = (copy: Uint8Array): Event[] => readCopy(copy, this.seed, first);
     const copy = this.read(address, length);
     return copy instanceof Promise ? copy.then(decode) : decode(copy);
+  }
+
+  async verifiedCopy({ address, length }: Posting): Promise<Uint8Array> {
+    return verified(await this.read(address, length), this.seed, 'a copy');
   }
 
   /** Starts a new active table. No record may be half added, and no table frozen. */

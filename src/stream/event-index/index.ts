@@ -9,3 +9,4 @@ export { actorIn, copyOf, recordOf } from './point-lookup.js';
 export type { Span } from './posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './schedule-keys.js';
 export { Search, type SearchOptions } from './search.js';
+export { newestSnapshot } from './snapshot-keys.js';

@@ -14,6 +14,8 @@ export const KEY_KINDS = {
   /** Scheduled events, by delivery time and by counter. See schedule-keys.ts. */
   dueTime: 3,
   scheduledId: 4,
+  /** Aggregate snapshots, by a hash instead of a counter. */
+  snapshot: 5,
 } as const;
 
 type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];

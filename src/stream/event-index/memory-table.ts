@@ -14,6 +14,7 @@ import {
 import { type CopyTarget, KeyEntry, RecordKeys } from './record-keys.js';
 import type { RunWriter } from './run-writer.js';
 import { scheduleKeysOf } from './schedule-keys.js';
+import { snapshotEntry } from './snapshot-keys.js';
 
 /** The offset of an entry, and the arrays that sort it. */
 const ENTRY_OVERHEAD_BYTES = 48;
@@ -60,6 +61,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
         if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
       }
     }
+    if (record.kind === 'aggregate-snapshot') this.put(snapshotEntry(record, this.copies));
     for (const key of scheduleKeysOf(record)) {
       // The key holds all the information, so the posting only names the record.
       const entry = new KeyEntry(key, record.index);

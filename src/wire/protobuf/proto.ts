@@ -4,6 +4,7 @@
  */
 
 export * from '../gen/flotilla/v1/access_service.js';
+export * from '../gen/flotilla/v1/aggregate_service.js';
 export * from '../gen/flotilla/v1/backup_service.js';
 export * from '../gen/flotilla/v1/channel_service.js';
 export * from '../gen/flotilla/v1/cluster_service.js';
@@ -14,6 +15,7 @@ export * from '../gen/flotilla/v1/group_service.js';
 export * from '../gen/flotilla/v1/multiplex_service.js';
 export * from '../gen/flotilla/v1/namespace_service.js';
 export * from '../gen/flotilla/v1/peer_service.js';
+export * from '../gen/flotilla/v1/projection_service.js';
 export * from '../gen/flotilla/v1/schedule_service.js';
 export * from '../gen/flotilla/v1/stream_service.js';
 export * from '../gen/flotilla/v1/trace_service.js';

@@ -7,7 +7,19 @@ test('a tail with latest resumes with it until it has caught up, and then after 
   const read = new EventRead(contextOf({}), { latest: true, tail: true });
   const start = (endId: string): unknown =>
     read.take(
-      { content: { $case: 'started', value: { incarnation: 'i', endId, confirmed: true, firstCounter: 1 } } },
+      {
+        content: {
+          $case: 'started',
+          value: {
+            incarnation: 'i',
+            endId,
+            confirmed: true,
+            firstCounter: 1,
+            snapshot: undefined,
+            maySaveSnapshot: false,
+          },
+        },
+      },
       'a:1',
     );
   const catchUp = (): unknown => read.take({ content: { $case: 'caughtUp', value: {} } }, 'a:1');

@@ -25,6 +25,8 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'AccessService/RevokeApiKey': 'admin',
   'AccessService/RotateApiKey': 'admin',
   'AccessService/SetPassword': 'admin',
+  // It also needs append for the globs in the request.
+  'AggregateService/SaveSnapshot': 'read',
   'BackupService/ReadCatalogue': 'admin',
   'BackupService/ReadLog': 'admin',
   'BackupService/RestoreLog': 'admin',
@@ -68,6 +70,12 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'PeerService/Introduce': 'nodes',
   'PeerService/Join': 'nodes',
   'PeerService/Relay': 'nodes',
+  'ProjectionService/AcquireProjection': 'consume',
+  'ProjectionService/DeleteProjection': 'manage',
+  'ProjectionService/GetProjection': 'read',
+  'ProjectionService/ListProjections': 'read',
+  'ProjectionService/ResetProjection': 'manage',
+  'ProjectionService/UpdateProjection': 'consume',
   'ScheduleService/CancelScheduled': 'append or manage',
   'ScheduleService/ListScheduled': 'read',
   'StreamService/CreateStream': 'manage',
@@ -95,6 +103,7 @@ const STANDARD = ['/grpc.health.v1.Health/Check', '/grpc.reflection.v1.ServerRef
 const ANYWHERE = new Set(['EventService/Produce', 'StreamService/ListStreams']);
 /** … and these give a caller what is among its namespaces. */
 const NARROWED = new Set([
+  ...Object.keys(NEEDED).filter((method) => /^(Aggregate|Projection)Service/.test(method)),
   'EventService/Append',
   'EventService/Get',
   'EventService/OpenProducer',

@@ -53,10 +53,17 @@ async function rejectsNewDeliveryOptions(client: FlotillaClient): Promise<void> 
     toArray(client.scheduled()),
     client.cancelScheduled('1.1'),
     client.group('new').pause(),
+    client.projection('new').run(() => undefined),
     client.webhook('new').create({ url, glob: '/none', uniqueIds: true }),
     client.webhook('new').set({ headers: { 'x-tenant': '7' } }),
   ];
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'UPGRADE_NEEDED' })));
+  // Aggregates work, but save no snapshot.
+  const namespace = `/aggregates/${crypto.randomUUID()}`;
+  const { id } = await client.produce({ namespace });
+  const snapshot = { name: 'last', version: 1, every: 1, serialize: String, deserialize: () => 'from a snapshot' };
+  const last = client.aggregate<string>(namespace, '', (_, event) => event.id, { snapshot });
+  assert.deepEqual([await last.read(), await last.read()], [id, id]);
 }
 
 test(

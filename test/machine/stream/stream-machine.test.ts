@@ -19,6 +19,7 @@ import {
   groupCommand,
   logBeginCommand,
   NO_BOUND,
+  projectionCommand,
   type SettingsChanges,
   StreamMachine,
   settingsCommand,
@@ -42,6 +43,12 @@ const logBegin = (first: number, index: number): Step => ({
   eventCount: 0,
   payload: logBeginCommand(LEADER, { firstCounter: counter(first), index: logIndex(index) }).payload,
 });
+
+const projection = (name: string): Step => {
+  const start = { filter: FILTER, incarnation: 'i', pending: 'create', checkpoint: '' } as const;
+  const { payload } = projectionCommand(LEADER, { action: 'begin', name, epoch: 0, ...start });
+  return { kind: 'projection', eventCount: 0, payload };
+};
 
 const channel = (name: string, isMade: boolean): Step => ({
   kind: 'channel',
@@ -133,6 +140,7 @@ test('an encoded state goes on where it was taken, whatever the records', () => 
       .map(([given, onlyFirst]) => settings(JSON.parse(JSON.stringify(given)), onlyFirst)),
     fc.tuple(fc.nat(30), fc.nat(15)).map(([first, index]) => logBegin(first, index)),
     fc.tuple(fc.constantFrom('a', 'A', 'b'), fc.boolean()).map(([name, isMade]) => channel(name, isMade)),
+    fc.constantFrom('a', 'A', 'b').map(projection),
     fc
       .tuple(fc.constantFrom('a', 'A', 'b'), fc.constantFrom('create', 'set', 'delete'))
       .map(([name, action]) => webhook(name, action)),

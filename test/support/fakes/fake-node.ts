@@ -234,7 +234,14 @@ export class FakeNode {
     await stream.send({
       content: {
         $case: 'started',
-        value: { incarnation: this.log.incarnation, endId: log.lastId, confirmed: this.confirmed, firstCounter: 1 },
+        value: {
+          snapshot: undefined,
+          maySaveSnapshot: false,
+          incarnation: this.log.incarnation,
+          endId: log.lastId,
+          confirmed: this.confirmed,
+          firstCounter: 1,
+        },
       },
     });
     let next = 0;

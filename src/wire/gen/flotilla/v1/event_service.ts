@@ -101,6 +101,7 @@ export interface ReadRequest {
   nonDurable: boolean;
   checkpoints: boolean;
   latest: boolean;
+  snapshotKey: string;
 }
 
 export interface Filter {
@@ -138,6 +139,8 @@ export interface ReadStarted {
   endId: string;
   confirmed: boolean;
   firstCounter: number;
+  snapshot: AggregateSnapshot | undefined;
+  maySaveSnapshot: boolean;
 }
 
 export interface CaughtUp {
@@ -158,6 +161,12 @@ export interface NonDurableList {
 
 export interface BatchList {
   batches: Uint8Array[];
+}
+
+export interface AggregateSnapshot {
+  firstCounter: number;
+  lastId: string;
+  state: Uint8Array;
 }
 
 function createBaseAppendRequest(): AppendRequest {
@@ -909,6 +918,7 @@ function createBaseReadRequest(): ReadRequest {
     nonDurable: false,
     checkpoints: false,
     latest: false,
+    snapshotKey: "",
   };
 }
 
@@ -976,6 +986,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.latest !== false) {
       writer.uint32(168).bool(message.latest);
+    }
+    if (message.snapshotKey !== "") {
+      writer.uint32(242).string(message.snapshotKey);
     }
     return writer;
   },
@@ -1159,6 +1172,14 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.latest = reader.bool();
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.snapshotKey = reader.string();
             continue;
           }
         }
@@ -1493,7 +1514,7 @@ export const ReadResponse: MessageFns<ReadResponse> = {
 };
 
 function createBaseReadStarted(): ReadStarted {
-  return { incarnation: "", endId: "", confirmed: false, firstCounter: 0 };
+  return { incarnation: "", endId: "", confirmed: false, firstCounter: 0, snapshot: undefined, maySaveSnapshot: false };
 }
 
 export const ReadStarted: MessageFns<ReadStarted> = {
@@ -1509,6 +1530,12 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.firstCounter !== 0) {
       writer.uint32(32).int64(message.firstCounter);
+    }
+    if (message.snapshot !== undefined) {
+      AggregateSnapshot.encode(message.snapshot, writer.uint32(82).fork()).join();
+    }
+    if (message.maySaveSnapshot !== false) {
+      writer.uint32(88).bool(message.maySaveSnapshot);
     }
     return writer;
   },
@@ -1556,6 +1583,22 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.firstCounter = longToNumber(reader.int64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.snapshot = AggregateSnapshot.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.maySaveSnapshot = reader.bool();
             continue;
           }
         }
@@ -1786,6 +1829,74 @@ export const BatchList: MessageFns<BatchList> = {
             }
 
             message.batches.push(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAggregateSnapshot(): AggregateSnapshot {
+  return { firstCounter: 0, lastId: "", state: new Uint8Array(0) };
+}
+
+export const AggregateSnapshot: MessageFns<AggregateSnapshot> = {
+  encode(message: AggregateSnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.firstCounter !== 0) {
+      writer.uint32(8).int64(message.firstCounter);
+    }
+    if (message.lastId !== "") {
+      writer.uint32(18).string(message.lastId);
+    }
+    if (message.state.length !== 0) {
+      writer.uint32(26).bytes(message.state);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AggregateSnapshot {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAggregateSnapshot();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.firstCounter = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.lastId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = reader.bytes();
             continue;
           }
         }

@@ -1,0 +1,33 @@
+/** Limits of projections and aggregate snapshots. They are part of `LIMITS`. */
+export const PROJECTION_LIMITS = {
+  /** Per stream. All are part of its replicated state. */
+  projections: 256,
+  projectionNameLength: 50,
+  projectionLeaseMs: 10_000,
+  projectionLeaseMsMin: 300,
+  projectionLeaseMsMax: 3_600_000,
+  /** Active and standby instances contact the leader at least this often. */
+  projectionPollMs: 1000,
+  /** How long a node holds a request for a checkpoint. It must answer before the client tries another node. */
+  projectionWaitMs: 250,
+  projectionBatchEvents: 1000,
+  projectionBatchEventsMax: 100_000,
+  /** An instance stops reading ahead when this much event data waits for its handler. */
+  projectionBatchBytes: 8 * 1024 * 1024,
+  /** The pause after a failed batch doubles from the first value up to the second. */
+  projectionRetryMs: 100,
+  projectionRetryMsMax: 10_000,
+  /** How long a stopping instance may take to finish its batch and release its lease. */
+  projectionStopMs: 5000,
+  /** The encoded state in an aggregate snapshot. */
+  aggregateSnapshotBytes: 1024 * 1024,
+  aggregateSnapshotKeyLength: 256,
+  /** By default, a load that applies this many events saves a snapshot. */
+  aggregateSnapshotEvents: 50,
+  /** The snapshots that one client saves at a time. Further ones are skipped. */
+  aggregateSnapshotSaves: 64,
+  /** How long a load waits for its snapshot to be saved. */
+  aggregateSnapshotSaveMs: 2000,
+  /** After a failed save, a client saves no snapshots for this long. */
+  aggregateSnapshotRetryMs: 10_000,
+} as const;

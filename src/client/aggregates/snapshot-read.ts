@@ -1,0 +1,75 @@
+import { parseEventId } from '../../event/index.js';
+import type { proto } from '../../wire/index.js';
+import type { ClientContext } from '../connection/attempts.js';
+import type { Event } from '../read/event.js';
+import { EventRead } from '../read/event-read.js';
+import type { ReadOptions } from '../read/read-options.js';
+import type { Coverage, Snapshots } from './snapshots.js';
+
+/** A read of an aggregate's events that starts after its snapshot, if the node has a usable one. */
+export class SnapshotRead<State> extends EventRead {
+  private readonly snapshots: Snapshots<State>;
+  private readonly onSnapshot: (state: State, counter: number) => void;
+  private readonly coverage: Coverage = { address: '', incarnation: '', globs: [], firstCounter: 0, lastId: '' };
+  private events = 0;
+  private maySave = false;
+  /** `rejecting`: the node is sending the events after a snapshot that could not be decoded. */
+  private phase: 'trusting' | 'rejecting' | 'replaying' = 'trusting';
+
+  constructor(
+    context: ClientContext,
+    options: ReadOptions,
+    snapshots: Snapshots<State>,
+    onSnapshot: SnapshotRead<State>['onSnapshot'],
+  ) {
+    super(context, options);
+    this.snapshots = snapshots;
+    this.onSnapshot = onSnapshot;
+  }
+
+  override request(): proto.ReadRequest {
+    const request = super.request();
+    this.coverage.globs = request.filter?.globs ?? [];
+    // A resumed read keeps its first end, which another node's snapshot might exceed.
+    return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.snapshots.key } : request;
+  }
+
+  override take(response: proto.ReadResponse, address: string): Event[] | undefined {
+    const { coverage } = this;
+    const events = super.take(response, address);
+    coverage.address = address;
+    if (response.content?.$case === 'started' && coverage.incarnation === '') this.begin(response.content.value);
+    coverage.firstCounter ||= events?.[0]?.counter ?? 0;
+    coverage.lastId = events?.at(-1)?.id ?? coverage.lastId;
+    this.events += events?.length ?? 0;
+    return events;
+  }
+
+  override afterFailure(...failure: Parameters<EventRead['afterFailure']>): ReturnType<EventRead['afterFailure']> {
+    if (this.phase !== 'rejecting') return super.afterFailure(...failure);
+    this.phase = 'replaying';
+    return 'at once';
+  }
+
+  /** Saves the state after the whole read, if enough events were applied. */
+  saveIfDue(state: State): Promise<void> | undefined {
+    const isDue = this.maySave && this.events >= this.snapshots.every;
+    return isDue ? this.snapshots.save(state, this.coverage, this.signal) : undefined;
+  }
+
+  private begin({ incarnation, snapshot, maySaveSnapshot }: proto.ReadStarted): void {
+    this.coverage.incarnation = incarnation;
+    this.maySave = maySaveSnapshot;
+    if (snapshot === undefined) return;
+    const decoded = this.snapshots.decode(snapshot.state);
+    if (decoded === undefined) {
+      this.phase = 'rejecting';
+      throw new Error('the snapshot is unusable');
+    }
+    const { lastId } = snapshot;
+    this.coverage.firstCounter = snapshot.firstCounter;
+    // Like a checkpoint, a snapshot moves the position from which the read resumes.
+    super.take({ content: { $case: 'checkpointId', value: lastId } }, this.coverage.address);
+    this.onSnapshot(decoded.state, parseEventId(lastId, 'snapshot.last_id').counter);
+  }
+}

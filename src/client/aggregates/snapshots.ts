@@ -1,0 +1,116 @@
+import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
+import { checkProjectionName } from '../../event/index.js';
+import { proto, unpackState } from '../../wire/index.js';
+import { checkText } from '../arguments.js';
+import { askOnce } from '../connection/ask-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { optionsCheck } from '../option-check.js';
+import { warnOnce } from '../warnings.js';
+import { encodeState } from './state-encoding.js';
+
+export interface SnapshotOptions<State = unknown> {
+  /** Names the kind of state, such as `balance`. Aggregates that fold the same events differently need other names. */
+  readonly name: string;
+  /** Change it whenever `initial` or `evolve` changes. Snapshots of other versions are ignored. */
+  readonly version: number | string;
+  /** A load that applies at least this many events saves a snapshot. Default: 50. */
+  readonly every?: number | undefined;
+  /** Converts a state with class instances to plain data. Maps, sets, dates and bigints need no conversion. */
+  serialize?(state: State): unknown;
+  /** The inverse of `serialize`. */
+  deserialize?(data: unknown): State;
+}
+
+const checkSnapshotOptions = optionsCheck<SnapshotOptions>({
+  name: 'any',
+  version: 'any',
+  every: 'number',
+  serialize: 'function',
+  deserialize: 'function',
+});
+
+const VERSION_LENGTH = 64;
+
+/** The events that a state summarizes, and the node that served them. */
+export type Coverage = Omit<proto.SaveSnapshotRequest, 'stream' | 'snapshotKey' | 'state'> & { address: string };
+
+/** The saves of each client. Aggregates are often created per command, so they cannot hold this themselves. */
+const SAVES = new WeakMap<ClientContext, { readonly running: Set<string>; pausedUntilMs: number }>();
+
+/** Decodes and saves the snapshots of one kind of state. Snapshots are a cache, so their failures only warn. */
+export class Snapshots<State> {
+  readonly key: string;
+  readonly every: number;
+  private readonly context: ClientContext;
+  private readonly options: SnapshotOptions<State>;
+
+  constructor(context: ClientContext, options: SnapshotOptions<State>) {
+    checkSnapshotOptions(options, 'snapshot');
+    const { name, version, every = LIMITS.aggregateSnapshotEvents } = options;
+    checkText(name, 'snapshot.name');
+    checkProjectionName(name, 'snapshot.name');
+    if (!(typeof version === 'string' ? version !== '' && version.length <= VERSION_LENGTH : Number.isFinite(version)))
+      throw invalidArgument(`snapshot.version: must be a number, or a string of 1 to ${VERSION_LENGTH} characters`);
+    if (!Number.isSafeInteger(every) || every < 1) throw invalidArgument('snapshot.every: must be a positive integer');
+    if ((options.serialize === undefined) !== (options.deserialize === undefined))
+      throw invalidArgument('snapshot: serialize and deserialize must be given together');
+    this.key = `${name}@${version}`;
+    this.every = every;
+    this.context = context;
+    this.options = options;
+  }
+
+  /** Returns undefined if the snapshot cannot be used. */
+  decode(bytes: Uint8Array): { readonly state: State } | undefined {
+    try {
+      const data = unpackState(bytes);
+      if (this.options.deserialize === undefined) return { state: data as State };
+      const state = this.options.deserialize(data);
+      if (state instanceof Promise || (state === undefined && data !== undefined))
+        throw new Error('snapshot.deserialize must return the state synchronously');
+      return { state };
+    } catch (error) {
+      this.warn('was ignored', error);
+      return undefined;
+    }
+  }
+
+  /** Makes one short attempt, and never rejects. */
+  async save(state: State, { address, ...coverage }: Coverage, signal: AbortSignal | undefined): Promise<void> {
+    const { context, key } = this;
+    const saves = SAVES.get(context) ?? { running: new Set<string>(), pausedUntilMs: 0 };
+    SAVES.set(context, saves);
+    const id = [key, ...coverage.globs].join('\0');
+    const isBusy = saves.running.has(id) || saves.running.size >= LIMITS.aggregateSnapshotSaves;
+    const bytes = isBusy || performance.now() < saves.pausedUntilMs ? undefined : this.encode(state);
+    if (bytes === undefined) return;
+    saves.running.add(id);
+    try {
+      const request = { stream: context.stream, snapshotKey: key, state: bytes, ...coverage };
+      const call = { timeoutMs: Math.min(context.timeoutMs, LIMITS.aggregateSnapshotSaveMs), signal };
+      await askOnce(context, address, proto.AggregateServiceDefinition, 'saveSnapshot', request, call);
+    } catch (error) {
+      const { code, retryable, uncertain } = toFlotillaError(error);
+      if (code !== 'CANCELLED') saves.pausedUntilMs = performance.now() + LIMITS.aggregateSnapshotRetryMs;
+      if (!retryable && !uncertain) this.warn('was not saved', error);
+    } finally {
+      saves.running.delete(id);
+    }
+  }
+
+  private encode(state: State): Uint8Array | undefined {
+    try {
+      const data = this.options.serialize === undefined ? state : this.options.serialize(state);
+      if (data === undefined && state !== undefined) throw new Error('snapshot.serialize returned undefined');
+      return encodeState(data);
+    } catch (error) {
+      this.warn('was not saved', error);
+      return undefined;
+    }
+  }
+
+  private warn(outcome: string, error: unknown): void {
+    const subject = `aggregate snapshot ${this.key} ${outcome}`;
+    warnOnce(`${subject}: ${messageOf(error)}`, subject);
+  }
+}

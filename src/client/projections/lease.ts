@@ -1,0 +1,119 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { proto } from '../../wire/index.js';
+import { askInTurn } from '../connection/ask-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { pause } from '../connection/signals.js';
+import { PROJECTION, type Status, statusOf } from './projection-info.js';
+
+/** Another instance has taken over, or the projection was reset. */
+export class Superseded extends Error {}
+
+/** The time between two renewals, or two attempts of a standby. */
+export function pollMsOf(leaseMs: number): number {
+  return Math.min(leaseMs / 3, LIMITS.projectionPollMs);
+}
+
+/** One epoch of an active instance. Renews the lease and commits checkpoints to Flotilla. */
+export class Lease {
+  /** The projection at the start of the epoch. */
+  readonly status: Status;
+  /** The end of the stream as of the last response. */
+  endCounter: number;
+  private readonly context: ClientContext;
+  private readonly leaseMs: number;
+  private readonly lost = new AbortController();
+  private readonly closed = new AbortController();
+  private validUntilMs = 0;
+  private committed: Pick<Status, 'checkpoint' | 'pending'>;
+  private wanted: string | undefined;
+  private committing: Promise<void> | undefined;
+
+  constructor(context: ClientContext, status: Status, leaseMs: number) {
+    this.context = context;
+    this.status = status;
+    this.committed = status;
+    this.endCounter = status.endCounter;
+    this.leaseMs = leaseMs;
+    void this.keepRenewing();
+  }
+
+  /** Aborted, with the cause as its reason, when the epoch is over or cannot be confirmed. */
+  get signal(): AbortSignal {
+    return this.lost.signal;
+  }
+
+  /** Throws unless the epoch is still current. */
+  async confirm(): Promise<void> {
+    await this.update();
+    this.signal.throwIfAborted();
+  }
+
+  /** Like {@link confirm}, but asks the leader only if the lease may have expired, as after a pause of the process. */
+  async requireValid(): Promise<void> {
+    this.signal.throwIfAborted();
+    if (performance.now() >= this.validUntilMs) await this.confirm();
+  }
+
+  /** Starts to commit a checkpoint. While a commit is in flight, only the newest further checkpoint is kept. */
+  commit(checkpoint: string): void {
+    this.wanted = checkpoint;
+    if (this.isBehind) this.committing ??= this.keepCommitting();
+  }
+
+  /** Waits for the commits, and throws if one has failed. */
+  async flush(): Promise<void> {
+    await this.committing;
+    this.signal.throwIfAborted();
+  }
+
+  /** Lets a standby take over. If that fails, the lease expires. */
+  async release(): Promise<void> {
+    await this.committing;
+    await this.update(undefined, true);
+    this.close();
+  }
+
+  close(): void {
+    this.closed.abort();
+    this.lost.abort(new FlotillaError('CANCELLED', `projection "${this.status.name}" has stopped`));
+  }
+
+  private get isBehind(): boolean {
+    return !this.signal.aborted && (this.committed.pending !== '' || this.committed.checkpoint !== this.wanted);
+  }
+
+  private async keepCommitting(): Promise<void> {
+    while (this.isBehind) await this.update({ expected: this.committed.checkpoint, checkpoint: this.wanted ?? '' });
+    this.committing = undefined;
+  }
+
+  /** Continues after a reset, so that no other instance starts the rebuild while this one finishes its batch. */
+  private async keepRenewing(): Promise<void> {
+    for (;;) {
+      await pause(pollMsOf(this.leaseMs), [this.closed.signal]);
+      if (this.closed.signal.aborted) return;
+      await this.update();
+    }
+  }
+
+  /** Never rejects: a failure aborts {@link signal}. */
+  private async update(commit?: proto.CheckpointCommit, release = false): Promise<void> {
+    const { context } = this;
+    const { name, instance, epoch } = this.status;
+    const request = { stream: context.stream, name, instance, epoch, commit, release };
+    const sentMs = performance.now();
+    try {
+      // The call is idempotent, so it is retried like a read.
+      const asking = { isRead: true, signal: this.closed.signal };
+      const status = statusOf(await askInTurn(context, PROJECTION, 'updateProjection', request, asking));
+      const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
+      if (status.epoch !== epoch || status.instance !== instance || isRefused)
+        throw new Superseded(`this instance of projection "${name}" is no longer active`);
+      if (commit !== undefined) this.committed = status;
+      this.endCounter = status.endCounter;
+      this.validUntilMs = Math.max(this.validUntilMs, sentMs + this.leaseMs);
+    } catch (error) {
+      this.lost.abort(error);
+    }
+  }
+}

@@ -1,0 +1,109 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import type { CallOptions } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
+import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
+
+/** Selects the events of a projection. Without any option, an existing projection keeps its filter. */
+export type ProjectionOptions = FilterOptions;
+
+/** Keeps the checkpoint, an opaque string of up to 200 characters, in the same database as the read model. */
+export interface CheckpointStore<Transaction> {
+  /** Returns the committed checkpoint. If there is none yet, returns an empty string, null or undefined. */
+  load(): Promise<string | null | undefined> | string | null | undefined;
+  /** Runs `work` in a transaction. Commits if it resolves. Otherwise, rolls back and rethrows its error. */
+  transaction(work: (transaction: Transaction) => Promise<void>): Promise<unknown>;
+  /** Stores `next` if the checkpoint equals `expected`, which is empty at first. Returns whether it did. */
+  compareAndSet(transaction: Transaction, expected: string, next: string): Promise<boolean> | boolean;
+}
+
+export interface ProjectionContext<Transaction = undefined> {
+  /** The transaction of the checkpoint store. Make all changes through it. */
+  readonly transaction: Transaction;
+  /** Aborted when the instance learns that it is no longer active, or takes too long to stop. */
+  readonly signal: AbortSignal;
+}
+
+/** Applies a batch of events, in stream order. If it throws, the events are delivered again. */
+export type ProjectionHandler<Out, Transaction = undefined> = (
+  events: Out[],
+  context: ProjectionContext<Transaction>,
+) => unknown;
+
+/** Both numbers are event counters, so they include the events that the filter skips. */
+export interface ProjectionProgress {
+  readonly position: number;
+  readonly end: number;
+}
+
+export interface ProjectionRunOptions<Transaction = undefined> extends CallOptions {
+  /** Commits each batch together with its checkpoint, exactly once. Without it, delivery is at least once. */
+  readonly checkpoint?: CheckpointStore<Transaction> | undefined;
+  /** Clears the read model. Called before the projection starts from the beginning of the stream. */
+  readonly reset?: ((context: ProjectionContext<Transaction>) => unknown) | undefined;
+  /** The maximum number of events in a batch. Default: 1,000. */
+  readonly batchSize?: number | undefined;
+  /** A standby takes over when the active instance has been silent for this long. Default: 10 seconds. */
+  readonly leaseMs?: number | undefined;
+  /** Called when this instance becomes the active one, and when it no longer is. */
+  readonly onActive?: ((isActive: boolean) => void) | undefined;
+  /** Called after each checkpoint. */
+  readonly onProgress?: ((progress: ProjectionProgress) => void) | undefined;
+  /** Called before a failure is retried. Throw to end the run instead. Default: emit a process warning. */
+  readonly onError?: ((error: unknown) => unknown) | undefined;
+}
+
+export interface ProjectionWaitOptions extends CallOptions {
+  /** Reject with DEADLINE_EXCEEDED after this long without progress. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+  readonly onProgress?: ((progress: ProjectionProgress) => void) | undefined;
+}
+
+export interface RebuildOptions extends CallOptions {
+  /** If retention has removed events, `complete` (the default) rejects with POSITION_REMOVED. */
+  readonly history?: 'complete' | 'partial' | undefined;
+}
+
+export const checkProjectionOptions = optionsCheck<ProjectionOptions>(FILTER_KINDS, {
+  refused: /^(checkpoint|reset|batchSize|leaseMs|handler?|signal)$/,
+});
+export const checkRebuildOptions = optionsCheck<RebuildOptions>({ history: 'any', signal: 'signal' });
+
+const checkWaitKeys = optionsCheck<ProjectionWaitOptions>({
+  timeoutMs: 'number',
+  onProgress: 'function',
+  signal: 'signal',
+});
+
+const checkRunKeys = optionsCheck<ProjectionRunOptions>(
+  {
+    checkpoint: 'object',
+    reset: 'function',
+    batchSize: 'number',
+    leaseMs: 'number',
+    onActive: 'function',
+    onProgress: 'function',
+    onError: 'function',
+    signal: 'signal',
+  },
+  // Ignoring a misplaced store would silently weaken the guarantee.
+  { refused: /store|transaction|compareAndSet/i },
+);
+
+export function checkWaitOptions(options: ProjectionWaitOptions): void {
+  checkWaitKeys(options);
+  if (options.timeoutMs !== undefined && !(options.timeoutMs > 0)) throw invalidArgument('timeoutMs: must be positive');
+}
+
+export function checkRunOptions<Transaction>(options: ProjectionRunOptions<Transaction>): void {
+  checkRunKeys(options);
+  checkRange(options.batchSize, 'batchSize', 1, LIMITS.projectionBatchEventsMax);
+  checkRange(options.leaseMs, 'leaseMs', LIMITS.projectionLeaseMsMin, LIMITS.projectionLeaseMsMax);
+  for (const method of ['load', 'transaction', 'compareAndSet'] as const)
+    if (options.checkpoint !== undefined && typeof options.checkpoint[method] !== 'function')
+      throw invalidArgument(`checkpoint.${method}: must be a value of type function`);
+}
+
+function checkRange(value: number | undefined, field: string, min: number, max: number): void {
+  if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return;
+  throw invalidArgument(`${field}: ${value} is not an integer from ${min} to ${max}`);
+}

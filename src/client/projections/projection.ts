@@ -1,0 +1,115 @@
+import { invalidArgument } from '../../base/index.js';
+import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import { checkText, wordOf } from '../arguments.js';
+import { askInTurn } from '../connection/ask-in-turn.js';
+import type { ClientContext } from '../connection/attempts.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import type { Event } from '../read/event.js';
+import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
+import { type Definition, Instance } from './instance.js';
+import { FEATURE, getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
+import {
+  checkProjectionOptions,
+  checkRebuildOptions,
+  checkRunOptions,
+  checkWaitOptions,
+  type ProjectionHandler,
+  type ProjectionOptions,
+  type ProjectionRunOptions,
+  type ProjectionWaitOptions,
+  type RebuildOptions,
+} from './projection-options.js';
+import { waitFor } from './wait-for.js';
+
+/** Keeps a read model up to date with a stream. One of its instances is active, and the others are on standby. */
+export class Projection<Out = Event> {
+  readonly name: string;
+  private readonly definition: Definition<Out>;
+
+  /** @internal Created by FlotillaClient. */
+  constructor(context: ClientContext, name: string, options: ProjectionOptions, form: Definition<Out>['form']) {
+    checkText(name, 'name');
+    checkProjectionName(name, 'name');
+    checkProjectionOptions(options, 'options', context.stream);
+    const hasFilter = Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
+    this.name = name;
+    this.definition = { context, name, form, filter: hasFilter ? filterOf(options) : undefined };
+  }
+
+  /**
+   * Runs an instance, and creates the projection if necessary. While the instance is active, it passes the events after
+   * the checkpoint to `handler`, one batch at a time. Failed batches are retried.
+   *
+   * Resolves after `signal` is aborted. Rejects with CANCELLED if the client is closed, with NOT_FOUND if the
+   * projection is deleted, and with POSITION_REMOVED or POSITION_MISMATCH if it cannot continue from its checkpoint.
+   * @example
+   * await projection.run((events) => searchIndex.add(events.map((event) => event.json())), { signal });
+   */
+  async run<Transaction = undefined>(
+    handler: ProjectionHandler<Out, Transaction>,
+    options: ProjectionRunOptions<Transaction> = {},
+  ): Promise<void> {
+    if (typeof handler !== 'function') throw invalidArgument('handler: must be a value of type function');
+    checkRunOptions(options);
+    await new Instance(this.definition, handler, options).run();
+  }
+
+  /**
+   * Waits until every matching event up to `id` has been handled, by an instance in any process. Without an id, it
+   * waits for all events that exist now.
+   * @example
+   * const { lastId } = await client.append(events);
+   * await projection.waitFor(lastId);
+   */
+  async waitFor(id?: string, options: ProjectionWaitOptions = {}): Promise<void> {
+    checkWaitOptions(options);
+    await waitFor(this.definition.context, this.name, id === undefined ? undefined : fullId(id), options);
+  }
+
+  /**
+   * Makes the active instance call `reset` and start again from the first event, with this handle's filter if it has
+   * one. Resolves once the request is stored.
+   * @example
+   * await projection.rebuild();
+   * await projection.waitFor(undefined, { onProgress: ({ position, end }) => console.log(position, 'of', end) });
+   */
+  async rebuild(options: RebuildOptions = {}): Promise<void> {
+    const signal = signalOf(options, checkRebuildOptions);
+    await this.reset('', wordOf(options.history, ['complete', 'partial'], 'history') === 'partial', signal);
+  }
+
+  /**
+   * Keeps the read model and continues after `id`, with this handle's filter if it has one. This skips or repeats the
+   * events between `id` and the checkpoint.
+   * @example
+   * await projection.seek('12345.1');
+   */
+  async seek(id: string, options: CallOptions = {}): Promise<void> {
+    await this.reset(fullId(id), false, signalOf(options));
+  }
+
+  /** Returns the checkpoint, the lag and the active instance. Rejects with NOT_FOUND before the first run. */
+  async info(options: CallOptions = {}): Promise<ProjectionInfo> {
+    const { context, name } = this.definition;
+    const signal = signalOf(options);
+    return await infoOf(context, await getStatus(context, name, signal), signal);
+  }
+
+  /** Deletes the projection from Flotilla and ends its instances. The read model is not changed. */
+  async delete(options: CallOptions = {}): Promise<void> {
+    const { context, name } = this.definition;
+    const asking = { feature: FEATURE, signal: signalOf(options) };
+    await askInTurn(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, asking);
+  }
+
+  private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
+    const { context, name, filter } = this.definition;
+    const request = { stream: context.stream, name, filter, startAfter, allowPartial };
+    await askInTurn(context, PROJECTION, 'resetProjection', request, { feature: FEATURE, signal });
+  }
+}
+
+function fullId(id: string): string {
+  checkText(id, 'id');
+  return formatEventId(parseEventId(id, 'id'));
+}

@@ -1,0 +1,30 @@
+import type { Handlers } from '../rpc/index.js';
+import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.js';
+import type { proto } from '../wire/index.js';
+
+/** proto/flotilla/v1/aggregate_service.proto. */
+export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeof proto.AggregateServiceDefinition> {
+  return { saveSnapshot: (request, { caller }) => aggregates.saveSnapshot(caller, request).then(() => ({})) };
+}
+
+/** proto/flotilla/v1/projection_service.proto. */
+export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeof proto.ProjectionServiceDefinition> {
+  return {
+    acquireProjection: async (request, { caller }) => ({
+      projection: toProto(await useCases.acquire(caller, request)),
+    }),
+    updateProjection: async (request, { caller }) => ({ projection: toProto(await useCases.update(caller, request)) }),
+    getProjection: async (request, { caller }) => ({ projection: toProto(await useCases.show(caller, request)) }),
+    listProjections: async (request, { caller }) => ({
+      projections: (await useCases.list(caller, request)).map(toProto),
+    }),
+    resetProjection: (request, { caller }) => useCases.reset(caller, request).then(() => ({})),
+    deleteProjection: (request, { caller }) => useCases.delete(caller, request).then(() => ({})),
+  };
+}
+
+function toProto(status: ProjectionStatus): proto.Projection {
+  const { globs, exclude, types, where, ignoreCase } = status.filter;
+  const filter = { globs: [...globs], exclude: [...exclude], types: [...types], where: [...where], ignoreCase };
+  return { ...status, filter };
+}

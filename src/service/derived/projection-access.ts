@@ -1,0 +1,39 @@
+import { FlotillaError } from '../../base/index.js';
+import { checkProjectionName, compileGlob } from '../../event/index.js';
+import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { FilterTerms } from '../../wire/index.js';
+import type { Scope } from '../auth/authorize.js';
+import { selectsWithin } from '../consumers/group-scope.js';
+import { storedFilter } from '../read/stored-filter.js';
+
+/** A restricted caller knows only the projections whose filters lie within its namespaces. */
+export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope | undefined): boolean {
+  return scope === undefined || selectsWithin(filter, scope);
+}
+
+/** Throws the same NOT_FOUND for a missing projection and for a hidden one. */
+export function findProjection(stream: Stream, name: string, scope: Scope | undefined): Projection {
+  checkProjectionName(name, 'name');
+  const projection = stream.projections.get(name);
+  if (projection !== undefined && isVisible(projection, scope)) return projection;
+  throw new FlotillaError('NOT_FOUND', `projection "${name}" not found`);
+}
+
+/** Validates a filter. If it selects all namespaces, it is narrowed to those of the caller. */
+export function permittedFilter(terms: FilterTerms, scope: Scope | undefined): StoredFilter {
+  const asked = storedFilter(terms);
+  const isEverything = asked.globs.every((glob) => compileGlob(glob).everything);
+  const filter = scope !== undefined && isEverything ? storedFilter({ ...terms, globs: scope.globs }) : asked;
+  requireWhole(filter, scope);
+  return filter;
+}
+
+/** An instance that cannot read all matching events would move the checkpoint past those that it misses. */
+export function requireWhole(filter: StoredFilter, scope: Scope | undefined): void {
+  if (isVisible({ filter }, scope)) return;
+  throw new FlotillaError(
+    'PERMISSION_DENIED',
+    `filter: the caller may use projections only for ${scope?.globs.join(', ')}, and without ignore_case`,
+  );
+}

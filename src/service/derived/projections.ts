@@ -1,0 +1,206 @@
+import { type Action, type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import { namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { startPosition } from '../read/read-position.js';
+import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
+import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
+
+/** A projection as the leader sees it: `instance` is empty if the lease has expired. */
+export interface ProjectionStatus extends Projection {
+  readonly endCounter: number;
+}
+
+/** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
+export class ProjectionUseCases {
+  readonly acquire: LeaderCall<proto.AcquireProjectionRequest, ProjectionStatus>;
+  readonly update: LeaderCall<proto.UpdateProjectionRequest, ProjectionStatus>;
+  readonly show: LeaderCall<proto.GetProjectionRequest, ProjectionStatus>;
+  readonly list: LeaderCall<proto.ListProjectionsRequest, ProjectionStatus[]>;
+  readonly reset: LeaderCall<proto.ResetProjectionRequest, void>;
+  readonly delete: LeaderCall<proto.DeleteProjectionRequest, void>;
+
+  constructor(leader: LeaderCalls, view: VersionView) {
+    const define = <Request extends { readonly stream: string }, Answer>(
+      name: string,
+      action: Action,
+      answer: (stream: Stream, request: Request, scope: Scope | undefined, caller: Caller) => Answer | Promise<Answer>,
+    ): LeaderCall<Request, Answer> => {
+      const run: LeaderUseCase<Request, Answer>['run'] = async (stream, request, scope, _, caller) => {
+        await stream.group.confirmReadIndex();
+        return await answer(stream, request, scope, caller);
+      };
+      const call = leader.define({ name, action, isNarrowed: true, run, ...(action === 'read' && { isRead: true }) });
+      return sinceVersion4(view, () => 'a projection', call);
+    };
+    this.acquire = define('projections.acquire', 'consume', acquire);
+    this.update = define('projections.update', 'consume', update);
+    this.show = define('projections.show', 'read', show);
+    this.list = define('projections.list', 'read', list);
+    this.reset = define('projections.reset', 'manage', reset);
+    this.delete = define('projections.delete', 'manage', remove);
+  }
+}
+
+async function acquire(
+  stream: Stream,
+  request: proto.AcquireProjectionRequest,
+  scope: Scope | undefined,
+  caller: Caller,
+): Promise<ProjectionStatus> {
+  const { name, instance, leaseMs } = request;
+  const { projections } = stream;
+  checkProjectionName(name, 'name');
+  checkProjectionName(instance, 'instance');
+  if (!(leaseMs >= LIMITS.projectionLeaseMsMin && leaseMs <= LIMITS.projectionLeaseMsMax))
+    throw invalidArgument(`lease_ms: must be from ${LIMITS.projectionLeaseMsMin} to ${LIMITS.projectionLeaseMsMax}`);
+  const readable = namespacesFor(uncounted(caller), 'read', request.stream);
+  const wanted = request.filter && permittedFilter(request.filter, scope);
+  if (request.create && projections.get(name) === undefined) {
+    const filter = wanted ?? permittedFilter({}, scope);
+    requireWhole(filter, readable);
+    await begin(stream, { name, epoch: 0, filter, pending: 'create', checkpoint: '' });
+  }
+  const found = findProjection(stream, name, scope);
+  requireWhole(found.filter, readable);
+  requireResumable(stream, found, wanted);
+  if (found.instance === instance) projections.renew(found);
+  if (found.instance === instance || !projections.isLeased(found))
+    await projections.change({ action: 'assign', name, epoch: found.epoch, instance, leaseMs });
+  const acquired = findProjection(stream, name, scope);
+  // A concurrent reset may have replaced the filter.
+  if (acquired.generation !== found.generation) throw changedConcurrently(name);
+  return statusFor(stream, acquired, instance);
+}
+
+function requireResumable(stream: Stream, { name, filter, incarnation }: Projection, wanted?: StoredFilter): void {
+  if (wanted !== undefined && canonical(wanted) !== canonical(filter))
+    throw new FlotillaError(
+      'ALREADY_EXISTS',
+      `projection "${name}" already exists with a different filter; rebuild it, or choose another name`,
+    );
+  if (incarnation !== stream.group.incarnation)
+    throw new FlotillaError(
+      'POSITION_MISMATCH',
+      `the stream was restored or recovered, so projection "${name}" may include events that no longer exist; ` +
+        'rebuild it, or seek to keep its data',
+    );
+}
+
+function canonical({ globs, exclude, types, where, ignoreCase }: StoredFilter): string {
+  return JSON.stringify([ignoreCase, [globs, exclude, types, where].map((terms) => terms.toSorted())]);
+}
+
+async function update(
+  stream: Stream,
+  request: proto.UpdateProjectionRequest,
+  scope?: Scope,
+): Promise<ProjectionStatus> {
+  const { name, instance, epoch, commit } = request;
+  const { projections } = stream;
+  const found = findProjection(stream, name, scope);
+  checkProjectionName(instance, 'instance');
+  if (found.instance !== instance) return statusFor(stream, found);
+  requireResumable(stream, found);
+  projections.renew(found);
+  if (found.epoch === epoch && commit?.expected === found.checkpoint) {
+    const id = commit.checkpoint === '' ? undefined : parseEventId(commit.checkpoint, 'commit.checkpoint');
+    const checkpoint = id === undefined ? '' : formatEventId(id);
+    if (id !== undefined && id.counter >= stream.state.nextCounter)
+      throw new FlotillaError('POSITION_MISMATCH', `commit.checkpoint: the stream has no event ${checkpoint}`);
+    await projections.change({ action: 'commit', name, epoch, expected: commit.expected, checkpoint });
+  }
+  if (request.release)
+    await projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
+  return statusFor(stream, findProjection(stream, name, scope), instance);
+}
+
+async function show(stream: Stream, request: proto.GetProjectionRequest, scope?: Scope): Promise<ProjectionStatus> {
+  const { name } = findProjection(stream, request.name, scope);
+  if (request.waitFor !== '')
+    await checkpointAt(stream, name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
+  return statusFor(stream, findProjection(stream, name, scope));
+}
+
+/** Resolves when the checkpoint has reached an id, or after a short time. */
+function checkpointAt({ projections }: Stream, name: string, id: string): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      clearTimeout(timer);
+      projections.watchers.delete(check);
+      resolve();
+    };
+    const check = (): void => {
+      const projection = projections.get(name);
+      if (projection?.pending === '' && projection.checkpoint >= id) finish();
+    };
+    const timer = setTimeout(finish, LIMITS.projectionWaitMs);
+    projections.watchers.add(check);
+    check();
+  });
+}
+
+function list(stream: Stream, _: proto.ListProjectionsRequest, scope?: Scope): ProjectionStatus[] {
+  return stream.state.projections.filter((each) => isVisible(each, scope)).map((each) => statusFor(stream, each));
+}
+
+async function reset(stream: Stream, request: proto.ResetProjectionRequest, scope?: Scope): Promise<void> {
+  const { name, startAfter } = request;
+  checkProjectionName(name, 'name');
+  const wanted = request.filter && permittedFilter(request.filter, scope);
+  const isNew = wanted !== undefined && stream.projections.get(name) === undefined;
+  const { epoch, filter } = isNew ? { epoch: 0, filter: wanted } : findProjection(stream, name, scope);
+  const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
+  if (id !== undefined) await startPosition(stream, { id, included: false, field: 'start_after' });
+  else if (stream.first.firstCounter > 1 && !request.allowPartial)
+    throw new FlotillaError(
+      'POSITION_REMOVED',
+      `retention has removed events, so a rebuild of projection "${name}" would be incomplete; ` +
+        'allow a partial history to rebuild it from the retained events',
+    );
+  const generation = await begin(stream, {
+    name,
+    epoch,
+    filter: wanted ?? filter,
+    pending: id === undefined ? 'rebuild' : 'seek',
+    checkpoint: id === undefined ? '' : formatEventId(id),
+  });
+  if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
+}
+
+async function remove(stream: Stream, { name }: proto.DeleteProjectionRequest, scope?: Scope): Promise<void> {
+  const { epoch } = findProjection(stream, name, scope);
+  const index = await stream.projections.change({ action: 'delete', name, epoch });
+  if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
+}
+
+/** Proposes a new generation, and returns the number that it has if it took effect. */
+async function begin(
+  stream: Stream,
+  start: Pick<Projection, 'name' | 'epoch' | 'filter' | 'pending' | 'checkpoint'>,
+): Promise<number> {
+  requireRoom(stream, start.name);
+  const index = await stream.projections.change({ action: 'begin', incarnation: stream.group.incarnation, ...start });
+  requireRoom(stream, start.name);
+  return index;
+}
+
+function requireRoom({ projections, state }: Stream, name: string): void {
+  if (state.projections.length < LIMITS.projections || projections.get(name) !== undefined) return;
+  const message = `the stream has reached its limit of ${LIMITS.projections} projections; delete one first`;
+  throw new FlotillaError('LIMIT_REACHED', message);
+}
+
+/** If the response goes to the lease holder, the lease starts again, so that a slow commit does not use it up. */
+function statusFor({ projections, state }: Stream, projection: Projection, recipient?: string): ProjectionStatus {
+  if (projection.instance === recipient) projections.renew(projection);
+  const instance = projections.isLeased(projection) ? projection.instance : '';
+  return { endCounter: state.nextCounter - 1, ...projection, instance };
+}
+
+function changedConcurrently(name: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `projection "${name}" changed concurrently; try again`);
+}

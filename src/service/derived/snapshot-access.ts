@@ -1,0 +1,43 @@
+import { createHash } from 'node:crypto';
+import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
+import type { Stream } from '../../stream/index.js';
+import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+
+/** Names a snapshot as a client does. */
+export interface SnapshotName {
+  readonly stream: string;
+  readonly snapshotKey: string;
+  readonly globs: readonly string[];
+}
+
+export interface SnapshotAccess {
+  readonly key: Uint8Array;
+  readonly maySave: boolean;
+}
+
+/**
+ * The stored key of a snapshot. It includes the caller's read restriction, so a caller only gets a state that was built
+ * from exactly the events that it can read. It includes the incarnation, because a recovery can lose events.
+ */
+export function snapshotAccess(stream: Stream, name: SnapshotName, caller: Caller, readable?: Scope): SnapshotAccess {
+  const { snapshotKey, globs } = name;
+  if (snapshotKey === '' || snapshotKey.length > LIMITS.aggregateSnapshotKeyLength)
+    throw invalidArgument(`snapshot_key: must have 1 to ${LIMITS.aggregateSnapshotKeyLength} characters`);
+  if (globs.length === 0) throw invalidArgument('globs: a snapshot requires at least one glob');
+  const identity = JSON.stringify([stream.group.incarnation, snapshotKey, globs, readable?.globs.toSorted()]);
+  return {
+    key: createHash('sha256').update(identity).digest(),
+    maySave: stream.state.validation?.writer === undefined && mayAppendToAll(caller, name),
+  };
+}
+
+/** A snapshot decides the state that others load, so saving one needs the right to write its events. */
+function mayAppendToAll(caller: Caller, { stream, globs }: SnapshotName): boolean {
+  if (!isPermitted(caller, 'append', stream)) return false;
+  const scope = namespacesFor(uncounted(caller), 'append', stream);
+  if (scope === undefined) return true;
+  // Every load also looks for names with a leading dot in the aggregate's subtree, which no wildcard grants.
+  return globs.every((glob) => isCoveredBy(scope, glob.replace(DOTTED_DESCENDANTS, '/**')));
+}
+
+const DOTTED_DESCENDANTS = /\/\*\*\/\.\*(\/\*\*)?$/;

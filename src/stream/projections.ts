@@ -1,0 +1,52 @@
+import type { LogIndex } from '../base/index.js';
+import { type Projection, type ProjectionChange, projectionCommand, projectionNamed } from '../machine/stream/index.js';
+import type { StreamOptions } from './stream-group.js';
+
+/**
+ * The projections of a stream on its leader. Leases are timed in memory, so a renewal writes nothing. They only decide
+ * when a standby may take over: safety comes from the epoch in the replicated state.
+ */
+export class Projections {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock'>;
+  private readonly renewals = new Map<string, { readonly holder: string; readonly atMs: number }>();
+  /** Called after each change that this leader has made. */
+  readonly watchers = new Set<() => void>();
+
+  constructor(options: Projections['options']) {
+    this.options = options;
+  }
+
+  get(name: string): Projection | undefined {
+    return projectionNamed(this.options.group.state.machine.projections, name);
+  }
+
+  /** A new leader does not know the last renewal, so it times the lease from the first call of this method. */
+  isLeased(projection: Projection): boolean {
+    if (projection.instance === '') return false;
+    const renewal = this.renewals.get(projection.name);
+    if (renewal?.holder === this.holderOf(projection))
+      return this.options.clock.nowMs() - renewal.atMs < projection.leaseMs;
+    this.renew(projection);
+    return true;
+  }
+
+  renew(projection: Projection): void {
+    const { renewals } = this;
+    // Pruning at each insertion also covers projections that were deleted under another leader.
+    if (!renewals.has(projection.name))
+      for (const name of renewals.keys()) if (this.get(name)?.name !== name) renewals.delete(name);
+    renewals.set(projection.name, { holder: this.holderOf(projection), atMs: this.options.clock.nowMs() });
+  }
+
+  /** Resolves with the index of the record once it is applied, whether or not its compare-and-set succeeded. */
+  async change(change: ProjectionChange): Promise<LogIndex> {
+    const { group } = this.options;
+    const { index } = await group.execute(projectionCommand(group.self, change));
+    for (const watcher of this.watchers) watcher();
+    return index;
+  }
+
+  private holderOf({ instance }: Projection): string {
+    return `${this.options.group.term} ${instance}`;
+  }
+}

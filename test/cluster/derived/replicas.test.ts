@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+import { Database, fill, load } from './fixture.js';
+
+/** Too large for a copy in the index. */
+const LARGE = {
+  name: 'large',
+  serialize: (count: number) => ({ count, padding: randomBytes(500_000) }),
+  deserialize: ({ count }: { count: number }) => count,
+};
+
+/** A save is only attempted once, so a slow machine may need another client. */
+async function saveSnapshots(connect: () => FlotillaClient): Promise<void> {
+  for (const options of [{}, LARGE])
+    await until('the snapshot is used', async () => (await load(connect(), options)) === '0 of 5');
+}
+
+async function throughEveryNode(cluster: Cluster): Promise<void> {
+  await cluster.client().createStream('single', { replicas: 1 });
+  const lastId = await fill(cluster.client({ stream: 'single' }), '/a/1', 5);
+  for (const { address } of cluster.nodes) {
+    const connect = () => cluster.client({ stream: 'single', hosts: address, followLeader: false });
+    await saveSnapshots(connect);
+    const projection = connect().projection('p', { glob: '/a/*' });
+    const database = new Database();
+    await projection.rebuild();
+    const running = database.run(projection);
+    await projection.waitFor(lastId);
+    await running.stop();
+    assert.deepEqual(database.tables.counters, [1, 2, 3, 4, 5]);
+  }
+}
+
+/** The first instance stalls before a transaction, and loses its lease without noticing. */
+async function staleInstance(cluster: Cluster): Promise<void> {
+  const projection = cluster.client().projection('stale');
+  const database = new Database();
+  const resume = new AbortController();
+  let transactions = 0;
+  const transaction: Database['transaction'] = async (work) => {
+    if (++transactions === 2) await once(resume.signal, 'abort');
+    await database.transaction(work);
+  };
+  const stale = database.run(projection, { checkpoint: { ...database, transaction }, leaseMs: 60_000 });
+  await until('the first batch is stalled', () => transactions === 2);
+  const { instance = '' } = await projection.info();
+  const raw = cluster.node(1).connect();
+  const release = { stream: '', name: 'stale', instance, epoch: 0, commit: undefined, release: true };
+  await raw.unaryOf(proto.ProjectionServiceDefinition, 'updateProjection', release).finally(() => raw.close());
+  const successor = database.run(projection);
+  await projection.waitFor();
+  resume.abort();
+  await Promise.all([stale.stop(), successor.stop()]);
+  assert.deepEqual(database.tables.counters, [1, 2, 3, 4, 5]);
+}
+
+async function invalidSnapshots(cluster: Cluster, lastId: string): Promise<void> {
+  const raw = cluster.node(1).connect();
+  const valid = {
+    stream: '',
+    incarnation: '',
+    globs: ['/a'],
+    snapshotKey: 'k',
+    firstCounter: 1,
+    lastId,
+    state: Buffer.of(1),
+  };
+  const save = (fields: object) =>
+    raw.unaryOf(proto.AggregateServiceDefinition, 'saveSnapshot', { ...valid, ...fields });
+  try {
+    for (const fields of [{ globs: [] }, { snapshotKey: '' }, { firstCounter: 6 }, { lastId: 'x' }])
+      await assert.rejects(save(fields), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(save({ lastId: '99.1' }), { code: 'POSITION_MISMATCH' });
+    await assert.rejects(save({ state: Buffer.alloc(2 ** 20 + 1) }), { code: 'MESSAGE_TOO_LARGE' });
+    await cluster.client().setStream({ writer: 'only' });
+    await assert.rejects(save({}), { code: 'PERMISSION_DENIED' });
+  } finally {
+    raw.close();
+  }
+}
+
+async function lostLeader(cluster: Cluster): Promise<void> {
+  const client = cluster.client();
+  const projection = client.projection('p');
+  const database = new Database();
+  const instances = [1, 2].map(() => database.run(projection, { onError: () => undefined }));
+  await saveSnapshots(() => cluster.client());
+  await projection.waitFor();
+  // Enough data to flush the snapshots from the index's memory table.
+  for (let round = 0; round < 20; round++) await client.produce({ namespace: '/bulk', data: randomBytes(900_000) });
+  const leader = await cluster.leader();
+  await leader.kill();
+  await projection.waitFor(await fill(client, '/a/1', 1));
+  await Promise.all(instances.map(({ stop }) => stop()));
+  assert.deepEqual(
+    database.tables.counters,
+    Array.from({ length: 26 }, (_, at) => at + 1),
+  );
+  leader.start();
+  await cluster.ready();
+  const restarted = cluster.client({ hosts: leader.address, followLeader: false });
+  for (const options of [{}, LARGE])
+    await until('the snapshot is found', async () => (await load(restarted, { every: 100, ...options })) === '1 of 6');
+}
+
+test(
+  'projections and snapshots on three nodes',
+  withReadyCluster({}, async (cluster, context) => {
+    const lastId = await fill(cluster.client(), '/a/1', 5);
+    await context.test('work through nodes without a replica', () => throughEveryNode(cluster));
+    await context.test('a stale instance commits nothing', () => staleInstance(cluster));
+    await context.test('survive the loss and restart of the leader', () => lostLeader(cluster));
+    await context.test('invalid snapshots are rejected', () => invalidSnapshots(cluster, lastId));
+  }),
+);
