@@ -3,6 +3,7 @@
 // one stream that takes the same load: see LOADS. That stream has a cluster of its own, because it is slower beside
 // many others, which would flatter them. Prints one JSON object for each pair: events a second of all streams together,
 // the ratio to the one stream, and the nodes' processor time. BENCH_LOADS is a pattern that chooses loads.
+// The clients share their connections, unless BENCH_SHARED is 0.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
@@ -16,6 +17,7 @@ const WARMING_PAIRS = 2;
 const RESTING_SHARE = 0.15;
 const LOOK_MS = 500;
 const CHOSEN = new RegExp(process.env.BENCH_LOADS ?? '');
+const IS_SHARED = process.env.BENCH_SHARED !== '0';
 const BATCH = Array.from({ length: 480 }, () => EVENT);
 
 /**
@@ -65,7 +67,11 @@ try {
     while (clients.length < streams) {
       const names = Array.from({ length: Math.min(20, streams - clients.length) }, (_, n) => `s${clients.length + n}`);
       await Promise.all(names.map((name) => admin.createStream(name)));
-      clients.push(...names.map((stream) => new FlotillaClient({ hosts: cluster.hosts, stream })));
+      clients.push(
+        ...names.map((stream) =>
+          IS_SHARED ? admin.forStream(stream) : new FlotillaClient({ hosts: cluster.hosts, stream }),
+        ),
+      );
       // They connect a few at a time, as the programs of a real installation would.
       await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }

@@ -4,12 +4,14 @@
 // JSON object a line. Before it measures it awaits WARM_UP_ENTRIES events one by one: until then V8 runs much of the
 // nodes' code interpreted, and one in flight takes two to three times as long as it does for the rest of a node's life.
 // The warm-up's own figure is printed too. The machine's speed drifts: compare only with what was measured in turn with
-// it.
+// it. The payload is one repeated byte, unless BENCH_PAYLOAD is "random".
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
+import { randomPayloads } from './payloads.mjs';
 import { print } from './slices.mjs';
 
-const payload = Buffer.alloc(128, 65);
+const REPEATED = Buffer.alloc(128, 65);
+const payload = process.env.BENCH_PAYLOAD === 'random' ? randomPayloads(128) : () => REPEATED;
 const NAMESPACES = Array.from({ length: 10 }, (_, n) => `/s/a/${n}`);
 /** About 64 KiB of encoded batch. */
 const BATCH_EVENTS = 480;
@@ -19,7 +21,7 @@ const seconds = Number(process.env.BENCH_SECONDS ?? 3);
 const WARM_UP_ENTRIES = 6000;
 
 let produced = 0;
-const event = () => ({ namespace: NAMESPACES[produced++ % NAMESPACES.length], data: payload });
+const event = () => ({ namespace: NAMESPACES[produced++ % NAMESPACES.length], data: payload() });
 
 /** `until`: given the milliseconds since the start and the number of calls, whether it is over. */
 async function inFlight(label, concurrency, until, eventsPerCall, call) {

@@ -36,6 +36,7 @@ export const LONG = [
   'test/cluster/membership/membership.test.ts',
   'test/cluster/faults/minority.test.ts',
   'test/cluster/streams/moves.test.ts',
+  'test/cluster/streams/shared-pool.test.ts',
   'test/cluster/produce/one-shot-producers.test.ts',
   'test/cluster/auth/outsiders.test.ts',
   'test/cluster/auth/own-certificate.test.ts',

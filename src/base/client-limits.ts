@@ -1,6 +1,6 @@
 const MiB = 1024 * 1024;
 
-/** Limits of the client and of its multiplexed reads; part of `LIMITS`. */
+/** Limits of the client and of its multiplexed calls; part of `LIMITS`. */
 export const CLIENT_LIMITS = {
   // What may wait in a client
   /** Batches of one producer that were sent and not answered, at most as many as the stream remembers of it. */
@@ -18,7 +18,7 @@ export const CLIENT_LIMITS = {
   /** Addresses that a client was given or learned. */
   clientHosts: 64,
 
-  // Multiplexed reads
+  // Multiplexed calls
   /** Commands in one message. */
   multiplexCommands: 64,
   /** A node ends a stream whose client keeps sending commands while this many answers wait for it. */
@@ -27,10 +27,18 @@ export const CLIENT_LIMITS = {
   multiplexQueuedEventBytes: 4096,
   /** Calls that a client has sent on one stream without a first answer. Further calls wait in the client. */
   multiplexUnansweredCalls: 256,
-  /** Calls that may wait in the client for one stream. */
+  /** Each event stream may have this many, even if other event streams have used up that limit. */
+  multiplexReservedCalls: 8,
+  /** Calls of one event stream that may wait in the client. */
   multiplexBacklogCalls: 1_048_576,
   /** A client ends an unused stream after this time, because an open stream keeps its process alive. */
   multiplexIdleMs: 100,
   /** A client uses plain calls for this long after a node turned out not to support multiplexing. */
   multiplexProbeMs: 60_000,
+  /** A multiplexed producer pauses while this much is unanswered. A node queues twice as much for it. */
+  multiplexProduceWindowBytes: 1 * MiB,
+  /** Requests that a node queues for all busy producers of one multiplexed stream. */
+  multiplexQueuedRequestBytes: 8 * MiB,
+  /** How long a failing multiplexed stream waits for the outcomes of its batches. */
+  multiplexSettleMs: 1000,
 } as const;

@@ -101,7 +101,7 @@ export abstract class Administration {
   }
 
   /**
-   * Creates a stream and resolves once it accepts events. Use it with `new FlotillaClient({ stream: name })`. Rejects
+   * Creates a stream and resolves once it accepts events. Use it with `client.forStream(name)`. Rejects
    * with ALREADY_EXISTS if the name is taken, and with OUTCOME_UNKNOWN if it may exist or is not ready yet.
    * @example
    * await client.createStream('orders', { replicas: 3 });

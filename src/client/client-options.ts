@@ -2,6 +2,7 @@ import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin, TokenSource } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './access.js';
+import { checkText } from './arguments.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
 import type { ClientContext } from './connection/attempts.js';
 import { Hosts } from './connection/hosts.js';
@@ -65,6 +66,13 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
   };
+}
+
+/** The settings and connections of `parent`, with fresh state for another stream. */
+export function contextForStream(parent: ClientContext, stream: string): ClientContext {
+  checkText(stream, 'stream');
+  checkStreamName(stream, 'stream');
+  return { ...parent, stream, hosts: new Hosts(parent.hosts), incarnation: new IncarnationPin() };
 }
 
 function positive(value: number, option: string): number {

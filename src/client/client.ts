@@ -6,7 +6,7 @@ import { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggr
 import type { AggregateScope } from './aggregates/scope.js';
 import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
-import { type ClientOptions, contextOf } from './client-options.js';
+import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from './connection/attempts.js';
 import { ConnectionPool } from './connection/connection-pool.js';
@@ -41,6 +41,9 @@ import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
+/** Passes a context from `forStream` to the constructor without making it a public option. */
+const INHERITED = new WeakMap<ClientOptions, ClientContext>();
+
 /**
  * A client for one stream of a cluster. Calls fail with a FlotillaError; check its `code` and `retryable`.
  *
@@ -66,13 +69,35 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     super();
     // Every call in flight adds a listener.
     setMaxListeners(0, this.closing.signal);
-    const context = { closing: this.closing.signal, workers: new Set<Promise<void>>(), ...contextOf(options) };
+    const inherited = INHERITED.get(options);
+    const context = inherited ?? contextOf(options);
+    const pool = inherited?.pool ?? new ConnectionPool(context);
+    pool.join(this);
     const onConnected = (address: string): void => void this.members.connected(address);
-    this.context = { ...context, pool: new ConnectionPool(context), onConnected };
+    this.context = Object.assign({}, context, {
+      closing: this.closing.signal,
+      workers: new Set<Promise<void>>(),
+      pool,
+      onConnected,
+    });
     this.members = new LearnedMembers(this.context);
     this.access = new Access(this.context);
     this.publisher = new Publisher(this.context);
     this.producer = this.startProducer(ProducerIdentity.unnamed());
+  }
+
+  /**
+   * Returns a new client for another stream, without contacting the cluster. It has this client's options and shares
+   * its connections, so that calls to different streams travel in the same messages. Close each client separately; the
+   * connections close with the last one.
+   * @example
+   * await using orders = client.forStream('orders');
+   */
+  forStream(stream: string): FlotillaClient {
+    if (this.closing.signal.aborted) throw clientClosed();
+    const options = {};
+    INHERITED.set(options, contextForStream(this.context, stream));
+    return new FlotillaClient(options);
   }
 
   /**
@@ -268,8 +293,8 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const stopping = stopProjections(this.context);
     if (stopping !== undefined) await stopping;
     this.closing.abort();
-    this.context.pool.close(clientClosed());
     await Promise.all([this.publisher, ...this.producers].map((each) => each.close()));
+    this.context.pool.leave(this, clientClosed());
     await Promise.allSettled(this.context.workers ?? []);
   }
 

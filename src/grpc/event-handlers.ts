@@ -4,6 +4,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
 import { eventToProto, type proto, receiptToProto, refuseSeconds } from '../wire/index.js';
 import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
+import type { ProduceHandler } from './multiplex/multiplex-produce-session.js';
 import type { ReadHandlers } from './multiplex/multiplex-session.js';
 
 /** proto/flotilla/v1/event_service.proto. */
@@ -15,17 +16,22 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
     publish: async (request, { caller }) => ({
       nodes: await events.publish(caller, { stream: request.stream, content: contentFromProto(request) }),
     }),
-    produce: (stream, call) =>
-      events.produce(call.caller, {
-        receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
-        answer: (answer) => stream.send(answerToProto(answer)),
-      }),
+    produce: produceHandler(events),
     ...readHandlers(events),
     openProducer: async (request, { caller }) => {
       const { id, epoch, sequence, incarnation } = await events.openProducer(caller, request);
       return { producerId: id, epoch, lastSequence: sequence, incarnation };
     },
   };
+}
+
+/** Shared by EventService and MultiplexService. */
+export function produceHandler(events: EventUseCases): ProduceHandler {
+  return (stream, call) =>
+    events.produce(call.caller, {
+      receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
+      answer: (answer) => stream.send(answerToProto(answer)),
+    });
 }
 
 /** Shared by EventService and MultiplexService. */

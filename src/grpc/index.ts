@@ -7,7 +7,7 @@ import { clusterHandlers } from './cluster-handlers.js';
 import { LegacyClients } from './compat/legacy-clients.js';
 import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
 import { diagnosticsHandlers } from './diagnostics-handlers.js';
-import { eventHandlers, readHandlers } from './event-handlers.js';
+import { eventHandlers, produceHandler, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { multiplexHandlers } from './multiplex/multiplex-session.js';
 import { scheduleHandlers } from './schedule-handlers.js';
@@ -23,7 +23,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
   const legacy = new LegacyClients(foundedByA8c31cb);
   server.add(...legacy.events(eventHandlers(events)));
-  server.add(proto.MultiplexServiceDefinition, multiplexHandlers(readHandlers(events)));
+  server.add(proto.MultiplexServiceDefinition, multiplexHandlers(readHandlers(events), produceHandler(events)));
   server.add(proto.GroupServiceDefinition, groupHandlers(groups));
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));

@@ -6,7 +6,7 @@ import {
   type ServerHttp2Stream,
   type ServerStreamResponseOptions,
 } from 'node:http2';
-import { type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
+import { type ByteBudget, type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
 import type { CallPace } from './call-pace.js';
 import type { Budgets } from './caller-budgets.js';
@@ -83,6 +83,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   credentials: Credentials;
   /** What the connection has not yet taken for this caller. */
   readonly unsent: UnsentResponses;
+  /** What the connection may hold of this caller's requests. */
+  readonly budget: ByteBudget;
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
   /** Messages that have arrived and were not taken; grpc-js knows of the first `given`. */
@@ -108,6 +110,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.caller = options.caller;
     this.credentials = options.credentials;
     this.unsent = options.budgets.unsent;
+    this.budget = options.budgets.inbound;
     this.options = options;
     this.stream = options.stream;
     this.stream.on('data', (chunk: Buffer) => this.onData(chunk));
@@ -192,7 +195,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** The caller calls this once the message's bytes are no longer needed. */
   release({ heldBytes }: InboundMessage): void {
-    if (heldBytes > 0) this.options.budgets.inbound.give(heldBytes);
+    if (heldBytes > 0) this.budget.give(heldBytes);
   }
 
   evict(): void {
@@ -257,10 +260,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.arrivingBytes += bytes;
     if (!this.listed && (this.missingBytes > 0 || !this.options.requestStream)) {
       this.listed = true;
-      this.options.budgets.inbound.list(this);
+      this.budget.list(this);
     }
     // The stream that has to let go may be this one.
-    if (!this.options.budgets.inbound.take(bytes) && this.state === 'open') this.evict();
+    if (!this.budget.take(bytes) && this.state === 'open') this.evict();
   }
 
   private arrived(): void {
@@ -357,7 +360,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   private dropArriving(): void {
     this.unlist();
-    this.options.budgets.inbound.give(this.arrivingBytes);
+    this.budget.give(this.arrivingBytes);
     this.arrivingBytes = 0;
     this.pieces = [];
   }
@@ -372,7 +375,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private unlist(): void {
     if (!this.listed) return;
     this.listed = false;
-    this.options.budgets.inbound.unlist(this);
+    this.budget.unlist(this);
   }
 
   /** Code that is still handed something of this call hears that the caller is gone. */

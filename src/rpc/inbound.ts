@@ -6,7 +6,16 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
-import { type Caller, CallLimit, FlotillaError, invalidArgument, LIMITS, NOBODY, present } from '../base/index.js';
+import {
+  type ByteBudget,
+  type Caller,
+  CallLimit,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  NOBODY,
+  present,
+} from '../base/index.js';
 import { isCompression, proto } from '../wire/index.js';
 import { CallExpiries } from './call-expiries.js';
 import { CallPace } from './call-pace.js';
@@ -65,6 +74,8 @@ interface Connection {
 
 /** Applies the limits of a connection to calls that are carried inside another call. */
 export interface Nesting {
+  /** The memory budget for the caller's requests. */
+  readonly inbound: ByteBudget;
   /** Counts a call until the returned function is called. Throws TOO_MANY_REQUESTS. */
   begin(): () => void;
   /** Runs a step when the event loop has time, because a lost connection can end thousands of calls at once. */
@@ -171,9 +182,9 @@ export class Inbound {
 
   /** Throws CANCELLED if the carrying call has ended. */
   nestingIn(metadata: Metadata): Nesting {
-    const { session, caller } = this.streamOf(metadata) ?? {};
+    const { session, caller, budget } = this.streamOf(metadata) ?? {};
     const connection = session && this.connections.get(session);
-    if (session === undefined || caller === undefined || connection === undefined) throw callerGone();
+    if (!session || !caller || !budget || !connection) throw callerGone();
     const begin = (): (() => void) => {
       if (session.destroyed) throw callerGone();
       const budgets = connection.budgets.begin(caller);
@@ -186,7 +197,7 @@ export class Inbound {
       end();
       throw tooManyCalls('this connection');
     };
-    return { begin, paced: (step) => this.pace.enqueue(session, step) };
+    return { inbound: budget, begin, paced: (step) => this.pace.enqueue(session, step) };
   }
 
   private onSession(session: ServerHttp2Session): void {

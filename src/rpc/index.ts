@@ -14,7 +14,7 @@ export {
 export { type CallOptions, type ConnectionOptions, RpcClient } from './client.js';
 export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
 export { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
-export { ClusterPin } from './cluster-pin.js';
+export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';
 export type { OnMessage } from './flow-control.js';
 export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';

@@ -10,7 +10,7 @@ import type {
   StatusObject,
   UntypedHandleCall,
 } from '@grpc/grpc-js';
-import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY } from '../base/index.js';
+import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY, present } from '../base/index.js';
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
 import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
@@ -65,6 +65,8 @@ export interface DuplexStream<Request, Response> extends ServerStream<Response> 
 export interface NestedCalls<Response> extends Nesting {
   /** Replaces the stream's `send`, and counts against the memory budget for unsent responses. */
   readonly responses: ResponseStream<Response>;
+  /** Decodes a request of the method with this path, under that method's limits. May return a promise. */
+  decode(method: string, bytes: Buffer): unknown;
   /** Logs the failure of a nested call. Returns the error to send to the caller. */
   failed(method: string, request: unknown, error: unknown): FlotillaError;
 }
@@ -196,6 +198,8 @@ class Call implements CallContext {
 export interface CallSupport {
   readonly inbound: Inbound;
   readonly decoder: RequestDecoder;
+  /** The decoders of all methods, by path. */
+  readonly decoders: ReadonlyMap<string, RequestDecoder>;
   readonly onInternalError: OnInternalError;
   readonly onAnswered: OnAnswered | undefined;
   /** For a method that streams its responses and takes one request. */
@@ -278,6 +282,8 @@ function nestedCalls(call: Call, surface: SurfaceCall & Writable, support: CallS
   return {
     ...support.inbound.nestingIn(surface.metadata),
     responses: budgetedResponses(call, surface, support),
+    decode: (method, bytes) =>
+      present(support.decoders.get(method), method).decode({ bytes, compression: undefined, refusal: undefined }),
     failed: (method, request, error) => {
       if (!(error instanceof FlotillaError)) support.onInternalError(error, method);
       const failure = publicError(error);

@@ -73,6 +73,7 @@ export class RpcServer {
   private readonly health = new HealthImplementation({ '': 'NOT_SERVING' });
   private readonly options: RpcServerOptions;
   private readonly services: string[] = [];
+  private readonly decoders = new Map<string, RequestDecoder>();
   private readonly inbound: Inbound;
   private readonly schemas: ReturnType<typeof requestSchemas>;
   private listener: Listener | undefined;
@@ -104,17 +105,19 @@ export class RpcServer {
       open = [],
     }: { readonly forNodes?: boolean; readonly open?: readonly (keyof Handlers<Service>)[] } = {},
   ): void {
-    const { inbound } = this;
+    const { inbound, decoders } = this;
     const { onInternalError, onAnswered, largeRequests } = this.options;
     const implementation: Record<string, UntypedHandleCall> = {};
     for (const [key, method] of Object.entries(service.methods)) {
       const path = methodPath(service, method);
       const schema = present(this.schemas.get(path), `${path} is not in the compiled protocol; npm run generate`);
       const decoder = new RequestDecoder(path, method, schema, largeRequests);
+      decoders.set(path, decoder);
       const encode = (response: unknown): Buffer => serialise(method.responseType, response);
       implementation[key] = answerWith(handlers[key], method, {
         inbound,
         decoder,
+        decoders,
         onInternalError,
         onAnswered,
         encode,

@@ -134,7 +134,7 @@ export class RequestDecoder {
   }
 
   /** Throws, or rejects with, INVALID_ARGUMENT or MESSAGE_TOO_LARGE; or throws why the message was refused before. */
-  decode({ refusal, bytes, compression }: InboundMessage): unknown {
+  decode({ refusal, bytes, compression }: Omit<InboundMessage, 'heldBytes'>): unknown {
     if (refusal !== undefined) throw refusal;
     const plain = compression === undefined ? bytes : this.inflated(bytes, compression);
     if (plain === undefined) return this.decodeLarge(bytes, compression);

@@ -17,6 +17,7 @@ type Call = Exclude<
   | 'projection'
   | 'typed'
   | 'access'
+  | 'forStream'
   | typeof Symbol.asyncDispose
 >;
 

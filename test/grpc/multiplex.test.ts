@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { multiplexHandlers } from '../../src/grpc/multiplex/multiplex-session.js';
+import { multiplexHandlers, type ReadHandlers } from '../../src/grpc/multiplex/multiplex-session.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
 import { startFixture } from '../rpc/rpc-fixture.js';
@@ -20,7 +20,7 @@ async function start(context: TestContext) {
   const { server, address, internalErrors } = await startFixture(context);
   const reads = new Set<AbortSignal>();
   const large = { fetched: 0 };
-  const handlers = multiplexHandlers({
+  const handlers: ReadHandlers = {
     get: async ({ id }) => {
       if (id === 'crash') assert.fail('a secret');
       if (id === 'large') large.fetched++;
@@ -32,8 +32,11 @@ async function start(context: TestContext) {
       reads.delete(signal);
       signal.throwIfAborted();
     },
-  });
-  server.add(proto.MultiplexServiceDefinition, handlers);
+  };
+  server.add(
+    proto.MultiplexServiceDefinition,
+    multiplexHandlers(handlers, () => assert.fail('no producers')),
+  );
   const client = new RpcClient(proto.MultiplexServiceDefinition, address);
   context.after(() => client.close());
   const stream = client.duplex('multiplex');

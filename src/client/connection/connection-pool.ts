@@ -1,17 +1,21 @@
+import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type FlotillaError, LIMITS } from '../../base/index.js';
+import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { connected } from './connected.js';
 import type { Hosts } from './hosts.js';
 import { keepLearning } from './member-discovery.js';
 import { Multiplexer } from './multiplexer.js';
+import { openDedicatedCall, type ProduceCall, type ProduceCallEvents } from './produce-call.js';
+import { ProduceMultiplexer } from './produce-multiplexer.js';
 
 /**
  * Each lane has one connection per node, so that bulk data does not queue in front of small responses. `calls`: gets
  * and other calls with one response. `reads`: reads that are probably small. `bulk`: tails, scans, listings, backups.
+ * `appends`: the producers of clients that share the pool.
  */
-export type Lane = 'calls' | 'reads' | 'bulk';
+export type Lane = 'calls' | 'reads' | 'bulk' | 'appends';
 
 export type Connection = RpcClient<typeof proto.MultiplexServiceDefinition>;
 
@@ -36,19 +40,33 @@ interface PoolContext {
 interface Slot {
   readonly connection: Connection;
   multiplexer?: Multiplexer;
+  producers?: ProduceMultiplexer;
   /** The node does not support multiplexing; it is not asked again before this time. */
   plainUntilMs?: number;
 }
 
-/** The connections that the calls of a client share. They open on first use, and let the process exit when idle. */
+/** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
   private readonly context: PoolContext;
-  private readonly lanes: Record<Lane, Map<string, Slot>> = { calls: new Map(), reads: new Map(), bulk: new Map() };
+  private readonly lanes: Record<Lane, Map<string, Slot>> = {
+    calls: new Map(),
+    reads: new Map(),
+    bulk: new Map(),
+    appends: new Map(),
+  };
   /** Includes those that accept no new calls and still serve earlier ones. */
-  private readonly multiplexers = new Set<Multiplexer>();
+  private readonly multiplexers = new Set<Multiplexer | ProduceMultiplexer>();
+  private readonly clients = new Set<object>();
+  private readonly closing = new AbortController();
 
-  constructor(context: PoolContext) {
-    this.context = context;
+  constructor({ hosts, cluster }: Omit<PoolContext, 'closing'>) {
+    setMaxListeners(0, this.closing.signal);
+    this.context = { hosts, cluster, closing: this.closing.signal };
+  }
+
+  /** Keeps the pool open until the client has left. */
+  join(client: object): void {
+    this.clients.add(client);
   }
 
   connection(address: string, lane: Lane): Connection {
@@ -68,17 +86,26 @@ export class ConnectionPool {
     const stream = connection.duplex('multiplex');
     const multiplexer = new Multiplexer(address, stream);
     slot.multiplexer = multiplexer;
-    this.multiplexers.add(multiplexer);
     keepLearning(this.context, connection, stream);
     // The timeout starts in the next turn, because the application may spend this one issuing thousands of calls.
     const ready = nextTurn().then(() => connected(connection, stream, connectTimeoutMs));
-    void multiplexer.run(ready).then((failure) => {
-      this.multiplexers.delete(multiplexer);
-      if (isUnknownMethod(failure)) slot.plainUntilMs = performance.now() + LIMITS.multiplexProbeMs;
-      else this.dropIfBroken(connection);
-      multiplexer.close(failure);
-    });
+    void this.supervise(slot, multiplexer, multiplexer.run(ready));
     return multiplexer;
+  }
+
+  /**
+   * Opens a Produce call, which is multiplexed if the pool is shared and the node supports it. Rejects with UNREACHABLE
+   * or the node's refusal.
+   */
+  async produce(address: string, timeoutMs: number, events: ProduceCallEvents): Promise<ProduceCall> {
+    if (this.clients.size > 1 && this.mayMultiplex(address, 'appends')) {
+      try {
+        return await this.produceMultiplexer(address).open(timeoutMs, events);
+      } catch (error) {
+        if (!isUnknownMethod(toFlotillaError(error))) throw error;
+      }
+    }
+    return await openDedicatedCall(address, { cluster: this.context.cluster, ...KEEPALIVE }, timeoutMs, events);
   }
 
   /**
@@ -92,13 +119,37 @@ export class ConnectionPool {
     connection.close();
   }
 
-  /** Closes all connections. Multiplexed calls fail with `reason`. */
-  close(reason: FlotillaError): void {
+  /** When the last client leaves, all connections close and multiplexed calls fail with `reason`. */
+  leave(client: object, reason: FlotillaError): void {
+    this.clients.delete(client);
+    if (this.clients.size > 0) return;
+    this.closing.abort();
     for (const multiplexer of this.multiplexers) multiplexer.close(reason);
     for (const slots of Object.values(this.lanes)) {
       for (const { connection } of slots.values()) connection.close();
       slots.clear();
     }
+  }
+
+  private produceMultiplexer(address: string): ProduceMultiplexer {
+    const slot = this.slot(address, 'appends');
+    if (slot.producers?.acceptsCalls === true) return slot.producers;
+    slot.producers = new ProduceMultiplexer(address, slot.connection.duplex('multiplexProduce'));
+    void this.supervise(slot, slot.producers, slot.producers.run());
+    return slot.producers;
+  }
+
+  private async supervise(
+    slot: Slot,
+    multiplexer: Multiplexer | ProduceMultiplexer,
+    ended: Promise<FlotillaError>,
+  ): Promise<void> {
+    this.multiplexers.add(multiplexer);
+    const failure = await ended;
+    this.multiplexers.delete(multiplexer);
+    if (isUnknownMethod(failure)) slot.plainUntilMs = performance.now() + LIMITS.multiplexProbeMs;
+    else this.dropIfBroken(slot.connection);
+    multiplexer.close(failure);
   }
 
   private slot(address: string, lane: Lane): Slot {
@@ -111,7 +162,11 @@ export class ConnectionPool {
       slots.delete(other);
       connection.close();
     }
-    const options = { ...(lane === 'calls' ? KEEPALIVE : READ_KEEPALIVE), pingsWhenIdle: false, cluster };
+    const options = {
+      ...(lane === 'reads' || lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE),
+      pingsWhenIdle: false,
+      cluster,
+    };
     const slot = { connection: new RpcClient(proto.MultiplexServiceDefinition, address, options) };
     if (closing.aborted) slot.connection.close();
     else slots.set(address, slot);

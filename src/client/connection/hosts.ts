@@ -11,13 +11,21 @@ export const DEFAULT_PORT = 3000;
 export class Hosts {
   private readonly addresses: string[];
   private readonly givenCount: number;
-  private current = 0;
+  private current: string;
 
-  constructor(hosts: string | readonly string[]) {
+  /** Another `Hosts` shares its addresses with the new one, but each has its own preference. */
+  constructor(hosts: string | readonly string[] | Hosts) {
+    if (hosts instanceof Hosts) {
+      this.addresses = hosts.addresses;
+      this.givenCount = hosts.givenCount;
+      this.current = hosts.current;
+      return;
+    }
     const list = typeof hosts === 'string' ? hosts.split(',') : hosts;
     checkTexts(list, 'hosts');
     this.addresses = [...new Set(list.map((host) => parseHost(host)))];
     this.givenCount = this.addresses.length;
+    this.current = this.addresses[0] ?? '';
     if (this.addresses.length === 0) throw invalidArgument('hosts: at least one HOST[:PORT] is required');
     if (this.addresses.length > LIMITS.clientHosts) {
       throw invalidArgument(`hosts: ${this.addresses.length} hosts exceed the limit of ${LIMITS.clientHosts}`);
@@ -25,7 +33,7 @@ export class Hosts {
   }
 
   get preferred(): string {
-    return this.addresses[this.current] ?? '';
+    return this.current;
   }
 
   get all(): readonly string[] {
@@ -43,7 +51,6 @@ export class Hosts {
       const oldest = addresses.findIndex((each, position) => position >= this.givenCount && each !== preferred);
       if (oldest === -1) return;
       addresses.splice(oldest, 1);
-      this.current = addresses.indexOf(preferred);
     }
     addresses.push(address);
   }
@@ -51,13 +58,12 @@ export class Hosts {
   /** Makes `address` the one to try first; learns it where it is new. */
   prefer(address: string): void {
     this.learn(address);
-    const position = this.addresses.indexOf(address);
-    if (position >= 0) this.current = position;
+    if (this.addresses.includes(address)) this.current = address;
   }
 
   /** Goes on to the next address, unless another call has already left `address`. */
   failed(address: string): void {
-    if (this.preferred === address) this.current = (this.current + 1) % this.addresses.length;
+    if (this.preferred === address) this.current = this.after(address);
   }
 
   /** The address after `address` in the round, for a reader that keeps its own place. */

@@ -5,7 +5,7 @@ import type { proto } from '../../wire/index.js';
 const BEHIND_RESPONSES = 4;
 
 export interface CallTerms {
-  readonly action: proto.CallCommand['action'];
+  readonly action: Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
   /** How many bytes of responses the node may send ahead of the reader. */
   readonly windowBytes: number;
   /** How long the node may take for its first answer. */
@@ -20,7 +20,8 @@ export interface CallCarrier {
 
 /** A get or a read on a shared stream. Buffers encoded responses, and returns credit as they are consumed. */
 export class MultiplexedCall {
-  readonly id: number;
+  /** Zero until the call is sent, because the node requires ascending ids. */
+  id = 0;
   readonly terms: CallTerms;
   /** Called once, when no more responses can arrive. */
   onEnd: (() => void) | undefined;
@@ -31,10 +32,14 @@ export class MultiplexedCall {
   private failure: FlotillaError | undefined;
   private wake: (() => void) | undefined;
 
-  constructor(id: number, terms: CallTerms, carrier: CallCarrier) {
-    this.id = id;
+  constructor(terms: CallTerms, carrier: CallCarrier) {
     this.terms = terms;
     this.carrier = carrier;
+  }
+
+  /** The event stream that it reads. */
+  get stream(): string {
+    return this.terms.action.value.stream;
   }
 
   /** The next response, or undefined at the end. A failure is thrown after the responses that preceded it. */

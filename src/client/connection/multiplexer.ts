@@ -1,6 +1,7 @@
-import { BoundedQueue, FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { ClientDuplex } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
+import { CallBacklog } from './call-backlog.js';
 import { type CallCarrier, type CallTerms, MultiplexedCall } from './multiplexed-call.js';
 
 type Stream = ClientDuplex<proto.MultiplexRequest, proto.MultiplexResponse>;
@@ -12,15 +13,14 @@ const LAST_CALL_ID = 2 ** 30;
 export class Multiplexer implements CallCarrier {
   private readonly address: string;
   private readonly stream: Stream;
-  private readonly calls = new Map<number, MultiplexedCall>();
-  /** Ids of the calls that have not been sent. */
-  private readonly backlog = new BoundedQueue<number>(LIMITS.multiplexBacklogCalls);
+  private readonly calls = new Set<MultiplexedCall>();
+  private readonly sent = new Map<number, MultiplexedCall>();
+  private readonly backlog = new CallBacklog();
   /** Timeouts of the calls that have been sent and have no answer yet. */
   private readonly unanswered = new Map<number, NodeJS.Timeout>();
   private readonly commands: proto.CallCommand[] = [];
   private readonly idleTimer: NodeJS.Timeout;
   private lastId = 0;
-  private lastSentId = 0;
   private isWritable = false;
   private isFlushScheduled = false;
   private isRetired = false;
@@ -51,10 +51,10 @@ export class Multiplexer implements CallCarrier {
   }
 
   start(terms: CallTerms): MultiplexedCall {
-    const call = new MultiplexedCall(++this.lastId, terms, this);
-    if (!this.backlog.push(call.id))
+    const call = new MultiplexedCall(terms, this);
+    if (!this.backlog.push(call))
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');
-    this.calls.set(call.id, call);
+    this.calls.add(call);
     this.scheduleFlush();
     return call;
   }
@@ -64,13 +64,13 @@ export class Multiplexer implements CallCarrier {
     this.scheduleFlush();
   }
 
-  cancel({ id }: MultiplexedCall): void {
-    if (id <= this.lastSentId) {
-      this.commands.push({ callId: id, action: { $case: 'cancel', value: {} }, creditBytes: 0 });
+  cancel(call: MultiplexedCall): void {
+    if (call.id > 0) {
+      this.commands.push({ callId: call.id, action: { $case: 'cancel', value: {} }, creditBytes: 0 });
       this.scheduleFlush();
     }
-    this.clearTimeoutOf(id);
-    this.remove(id);
+    this.clearTimeoutOf(call);
+    this.remove(call);
   }
 
   /** Ends the stream and fails its calls. */
@@ -79,30 +79,34 @@ export class Multiplexer implements CallCarrier {
     this.isClosed = true;
     clearTimeout(this.idleTimer);
     for (const timer of this.unanswered.values()) clearTimeout(timer);
-    for (const call of this.calls.values()) call.end(failure);
+    for (const call of this.calls) call.end(failure);
     this.calls.clear();
+    this.sent.clear();
     this.stream.cancel();
   }
 
   private dispatch({ callId, response, done, failure }: proto.CallAnswer): void {
-    const call = this.calls.get(callId);
+    const call = this.sent.get(callId);
     if (call === undefined) return;
-    this.clearTimeoutOf(callId);
+    this.clearTimeoutOf(call);
     if (response.byteLength > 0) call.push(response);
     if (!done) return;
     // A stopping node waits for its streams to end. A starting node names its cluster only on a new stream.
     if (failure?.code === 'SHUTTING_DOWN' || failure?.code === 'NOT_READY') this.isRetired = true;
     call.end(failure && failureFromProto(failure));
-    this.remove(callId);
+    this.remove(call);
   }
 
-  private clearTimeoutOf(id: number): void {
+  private clearTimeoutOf({ id, stream }: MultiplexedCall): void {
     clearTimeout(this.unanswered.get(id));
-    if (this.unanswered.delete(id) && this.backlog.length > 0) this.scheduleFlush();
+    if (!this.unanswered.delete(id)) return;
+    this.backlog.settled(stream);
+    if (this.backlog.length > 0) this.scheduleFlush();
   }
 
-  private remove(id: number): void {
-    this.calls.delete(id);
+  private remove(call: MultiplexedCall): void {
+    this.calls.delete(call);
+    this.sent.delete(call.id);
     if (this.isRetired) this.closeIfIdle();
     else if (this.calls.size === 0) this.idleTimer.refresh();
   }
@@ -111,14 +115,14 @@ export class Multiplexer implements CallCarrier {
     if (this.calls.size === 0) this.close();
   }
 
-  /** The calls in the backlog fail too, so that they move to another node instead of timing out in waves. */
+  /** The stream's waiting calls fail too, so that they move to another node instead of timing out in waves. */
   private timeOut(call: MultiplexedCall): void {
     const message = `${this.address} has not answered within ${call.terms.timeoutMs} ms`;
     const failure = new FlotillaError('DEADLINE_EXCEEDED', message);
     // Calls added to a stream that takes no writes would never be sent, and so never time out.
     if (!this.isWritable) this.isRetired = true;
     call.cancel(failure);
-    for (const id of this.backlog.drain()) this.calls.get(id)?.cancel(failure);
+    for (const waiting of this.backlog.drain(this.isWritable ? call.stream : undefined)) waiting.cancel(failure);
   }
 
   private resume(): void {
@@ -136,15 +140,16 @@ export class Multiplexer implements CallCarrier {
   }
 
   private flush(): void {
-    while (this.backlog.length > 0 && this.unanswered.size < LIMITS.multiplexUnansweredCalls) {
-      const call = this.calls.get(this.backlog.shift() ?? 0);
-      if (call === undefined) continue;
+    this.backlog.release((call) => {
+      if (!this.calls.has(call)) return false;
+      call.id = ++this.lastId;
       const { action, windowBytes, timeoutMs } = call.terms;
       const timer = setTimeout(() => this.timeOut(call), timeoutMs);
+      this.sent.set(call.id, call);
       this.unanswered.set(call.id, timer);
       this.commands.push({ callId: call.id, action, creditBytes: windowBytes });
-      this.lastSentId = call.id;
-    }
+      return true;
+    });
     while (this.isWritable && this.commands.length > 0) {
       const blocked = this.stream.send({ commands: this.commands.splice(0, LIMITS.multiplexCommands) });
       this.isWritable = blocked === undefined;

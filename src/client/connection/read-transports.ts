@@ -49,7 +49,7 @@ export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest)
   const call = context.pool
     .multiplexer(address, lane, connectTimeoutMs)
     .start({ action: { $case: 'read', value: request }, windowBytes, timeoutMs });
-  cancelOnAbort(call, attempt.signals);
+  cancelOnAbort(call, [context.closing, ...attempt.signals]);
   let plain: Responses<proto.ReadResponse> | undefined;
   const fallBack = (failure: FlotillaError): Promise<proto.ReadResponse | undefined> => {
     if (!isUnknownMethod(failure)) throw failure;

@@ -1,9 +1,7 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
-import { conditionsToProto, failureFromProto, proto } from '../../wire/index.js';
+import { FlotillaError } from '../../base/index.js';
+import { conditionsToProto, failureFromProto, type proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/attempts.js';
-import { connected } from '../connection/connected.js';
-import { KEEPALIVE } from '../connection/connection-pool.js';
+import type { ProduceCall } from '../connection/produce-call.js';
 import type { Batch } from './batch.js';
 
 /** One produce stream to one node; of no use once `onEnd` was called. */
@@ -28,29 +26,22 @@ export interface ProduceLinkEvents {
   onEnd(link: ProduceLink, error: FlotillaError): void;
 }
 
-type LinkContext = Pick<ClientContext, 'stream' | 'incarnation' | 'cluster'>;
+type LinkContext = Pick<ClientContext, 'stream' | 'incarnation' | 'pool'>;
 
-/** How long a node has to end a stream that was left; then it is cancelled. */
-const GOODBYE_MS = 1000;
-
-/** A produce stream over gRPC, on a connection of its own. */
+/** Maps batches and their outcomes to the messages of a Produce call. */
 export class RpcProduceLink implements ProduceLink {
   readonly address: string;
   endedWith: FlotillaError | undefined;
   private readonly stream: string;
   private readonly pin: LinkContext['incarnation'];
-  private readonly client: RpcClient<typeof proto.EventServiceDefinition>;
-  private readonly call: ClientDuplex<proto.ProduceRequest, proto.ProduceResponse>;
   private readonly events: ProduceLinkEvents;
-  private closed = false;
+  private call: ProduceCall | undefined;
 
-  private constructor(address: string, { stream, incarnation, cluster }: LinkContext, events: ProduceLinkEvents) {
+  private constructor(address: string, { stream, incarnation }: LinkContext, events: ProduceLinkEvents) {
     this.address = address;
     this.stream = stream;
     this.pin = incarnation;
     this.events = events;
-    this.client = new RpcClient(proto.EventServiceDefinition, address, { ...KEEPALIVE, cluster });
-    this.call = this.client.duplex('produce');
   }
 
   /**
@@ -64,24 +55,18 @@ export class RpcProduceLink implements ProduceLink {
     events: ProduceLinkEvents,
   ): Promise<ProduceLink> {
     const link = new RpcProduceLink(address, context, events);
-    try {
-      await connected(link.client, link.call, timeoutMs);
-    } catch (error) {
-      link.call.cancel();
-      link.client.close();
-      throw error;
-    }
-    void link.receive();
+    link.call = await context.pool.produce(address, timeoutMs, {
+      onResponse: (response) => link.onResponse(response),
+      onEnd: (failure) => link.onEnd(failure),
+    });
     return link;
   }
 
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void {
-    // The window of batches in flight bounds what waits here, so the answer of send() is not needed; a stream that
-    // breaks is told by its end.
     const { body, count, checksum } = batch.packed;
     const { conditions } = batch;
     const namesEvents = this.pin.first !== '' && conditions.some(({ after }) => after !== undefined);
-    void this.call.send(
+    this.call?.send(
       {
         requestId: String(batch.requestId),
         stream: this.stream,
@@ -95,28 +80,12 @@ export class RpcProduceLink implements ProduceLink {
   }
 
   close(): void {
-    if (this.closed) return;
-    this.closed = true;
-    if (this.endedWith !== undefined) return;
-    this.call.end();
-    const goodbye = setTimeout(() => this.call.cancel(), GOODBYE_MS);
-    void this.call.ended.then(() => clearTimeout(goodbye));
-    this.client.close();
+    this.call?.close();
   }
 
-  private async receive(): Promise<void> {
-    let end = new FlotillaError('OUTCOME_UNKNOWN', `${this.address} ended the produce stream`);
-    try {
-      await this.call.receive((response) => {
-        if (!this.closed) this.onResponse(response);
-      });
-    } catch (error) {
-      end = toFlotillaError(error);
-    }
-    if (this.closed) return;
-    this.endedWith = end;
-    this.client.close();
-    this.events.onEnd(this, end);
+  private onEnd(failure: FlotillaError | undefined): void {
+    this.endedWith = failure ?? new FlotillaError('OUTCOME_UNKNOWN', `${this.address} ended the produce stream`);
+    this.events.onEnd(this, this.endedWith);
   }
 
   private onResponse({ requestId, outcome }: proto.ProduceResponse): void {

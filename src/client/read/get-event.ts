@@ -40,7 +40,7 @@ async function getFrom(
     const call = context.pool
       .multiplexer(address, 'calls', timeoutMs)
       .start({ action: { $case: 'get', value: request }, windowBytes: 0, timeoutMs });
-    if (signal !== undefined) cancelOnAbort(call, [signal]);
+    cancelOnAbort(call, [context.closing, signal]);
     try {
       const response = await call.next();
       return response && decodeMessage(proto.GetResponse, response).event;

@@ -1,17 +1,14 @@
 import { LIMITS } from '../../base/index.js';
 import type { ResponseStream } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
 
 /** How long an answer that is not urgent waits for others to share its message. */
 const LINGER_MS = 5;
 
-/** Upper estimate of the encoded size of an answer without its response and error message. */
-const ANSWER_OVERHEAD_BYTES = 32;
-
 /** Packs the answers of one event loop turn into as few messages as possible, in order and under flow control. */
-export class AnswerQueue {
-  private readonly stream: ResponseStream<proto.MultiplexResponse>;
-  private readonly answers: proto.CallAnswer[] = [];
+export class AnswerQueue<Answer> {
+  private readonly stream: ResponseStream<{ answers: Answer[] }>;
+  private readonly sizeOf: (answer: Answer) => number;
+  private readonly answers: Answer[] = [];
   private bytes = 0;
   /** Pending while the connection takes no more messages. */
   blocked: Promise<void> | undefined;
@@ -20,7 +17,12 @@ export class AnswerQueue {
   private isClosed = false;
   private readonly onBroken: (error: unknown) => void;
 
-  constructor(stream: ResponseStream<proto.MultiplexResponse>, onBroken: (error: unknown) => void) {
+  constructor(
+    stream: ResponseStream<{ answers: Answer[] }>,
+    sizeOf: (answer: Answer) => number,
+    onBroken: (error: unknown) => void,
+  ) {
+    this.sizeOf = sizeOf;
     this.stream = stream;
     this.onBroken = onBroken;
   }
@@ -35,14 +37,21 @@ export class AnswerQueue {
   }
 
   /** Returns a promise, which never rejects, if the caller must wait before it adds more. */
-  add(answer: proto.CallAnswer, isUrgent = true): Promise<void> | undefined {
+  add(answer: Answer, isUrgent = true): Promise<void> | undefined {
     if (this.isClosed) return undefined;
     this.answers.push(answer);
-    this.bytes += sizeOf(answer);
+    this.bytes += this.sizeOf(answer);
     if (this.bytes >= LIMITS.readResponseBytes) this.flush();
     else if (isUrgent) this.immediate ??= setImmediate(() => this.flush());
     else this.linger ??= setTimeout(() => this.flush(), LINGER_MS);
     return this.blocked;
+  }
+
+  /** Sends the queued answers, and drops all later ones. */
+  async end(): Promise<void> {
+    this.isClosed = true;
+    this.flush();
+    await this.blocked;
   }
 
   /** Drops the queued answers and all later ones. */
@@ -76,7 +85,7 @@ export class AnswerQueue {
       let bytes = 0;
       for (const answer of this.answers) {
         count++;
-        bytes += sizeOf(answer);
+        bytes += this.sizeOf(answer);
         if (bytes >= LIMITS.readResponseBytes) break;
       }
       this.bytes -= bytes;
@@ -92,8 +101,4 @@ export class AnswerQueue {
     this.immediate = undefined;
     this.linger = undefined;
   }
-}
-
-function sizeOf({ response, failure }: proto.CallAnswer): number {
-  return ANSWER_OVERHEAD_BYTES + response.byteLength + (failure?.message.length ?? 0);
 }

@@ -7,13 +7,13 @@ import type { AnswerQueue } from './answer-queue.js';
 export class CreditedCall implements ResponseStream<proto.ReadResponse> {
   readonly id: number;
   readonly controller: AbortController;
-  private readonly answers: AnswerQueue;
+  private readonly answers: AnswerQueue<proto.CallAnswer>;
   private creditBytes = 0;
   private credited: Promise<void> | undefined;
   private wake: (() => void) | undefined;
   private cancellation: Promise<never> | undefined;
 
-  constructor(id: number, answers: AnswerQueue, controller: AbortController) {
+  constructor(id: number, answers: AnswerQueue<proto.CallAnswer>, controller: AbortController) {
     this.id = id;
     this.answers = answers;
     this.controller = controller;

@@ -1,9 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
 import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
 import { AnswerQueue } from './answer-queue.js';
+import { checkCommandCount, checkNewCallId } from './commands.js';
 import { CreditedCall } from './credited-call.js';
+import { MultiplexProduceSession, type ProduceHandler } from './multiplex-produce-session.js';
 
 type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
 
@@ -21,10 +23,16 @@ const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.Even
 /** Reads that start together finish together. Staggering them lets the client work while the node does. */
 const READS_PER_TURN = 16;
 
+/** Upper estimate of the encoded size of an answer without its response and error message. */
+const ANSWER_OVERHEAD_BYTES = 32;
+
 const NO_RESPONSE = new Uint8Array(0);
 
 /** proto/flotilla/v1/multiplex_service.proto. */
-export function multiplexHandlers(handlers: ReadHandlers): Handlers<typeof proto.MultiplexServiceDefinition> {
+export function multiplexHandlers(
+  handlers: ReadHandlers,
+  produce: ProduceHandler,
+): Handlers<typeof proto.MultiplexServiceDefinition> {
   return {
     multiplex: (stream, { caller }, nested) =>
       new Promise((resolve, reject) => {
@@ -34,6 +42,8 @@ export function multiplexHandlers(handlers: ReadHandlers): Handlers<typeof proto
           .finally(() => session.close())
           .then(resolve, reject);
       }),
+    multiplexProduce: (stream, call, nested) =>
+      new MultiplexProduceSession({ produce, stream, call, nested: nested() }).run(),
   };
 }
 
@@ -42,7 +52,7 @@ class MultiplexSession {
   private readonly handlers: ReadHandlers;
   private readonly caller: Caller;
   private readonly nested: NestedCalls<proto.MultiplexResponse>;
-  private readonly answers: AnswerQueue;
+  private readonly answers: AnswerQueue<proto.CallAnswer>;
   private readonly calls = new Map<number, CreditedCall>();
   /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
   private readonly spareControllers: AbortController[] = [];
@@ -60,7 +70,7 @@ class MultiplexSession {
     this.handlers = handlers;
     this.caller = caller;
     this.nested = nested;
-    this.answers = new AnswerQueue(nested.responses, (error) => {
+    this.answers = new AnswerQueue(nested.responses, sizeOf, (error) => {
       this.close();
       onBroken(error);
     });
@@ -72,10 +82,7 @@ class MultiplexSession {
    */
   execute(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
     if (this.isClosed) return undefined;
-    if (commands.length > LIMITS.multiplexCommands)
-      throw invalidArgument(
-        `commands: ${commands.length} exceeds the limit of ${LIMITS.multiplexCommands} per message`,
-      );
+    checkCommandCount(commands);
     if (this.answers.length > LIMITS.multiplexQueuedAnswers)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
     return this.executeInTurns(commands);
@@ -105,7 +112,7 @@ class MultiplexSession {
   }
 
   private start(id: number, action: Start, creditBytes: number): void {
-    if (id <= this.lastId) throw invalidArgument(`call_id: a new call needs an id above ${this.lastId}, got ${id}`);
+    checkNewCallId(id, this.lastId);
     this.lastId = id;
     const call = new CreditedCall(id, this.answers, this.spareControllers.pop() ?? new AbortController());
     call.addCredit(creditBytes);
@@ -162,4 +169,8 @@ class MultiplexSession {
     this.calls.delete(id);
     void this.answers.add({ callId: id, response, done: true, failure });
   }
+}
+
+function sizeOf({ response, failure }: proto.CallAnswer): number {
+  return ANSWER_OVERHEAD_BYTES + response.byteLength + (failure?.message.length ?? 0);
 }

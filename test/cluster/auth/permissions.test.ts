@@ -63,6 +63,7 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'GroupService/SetGroup': 'manage',
   // The calls that it carries are authorized one by one: see multiplexed-reads.test.ts.
   'MultiplexService/Multiplex': 'any',
+  'MultiplexService/MultiplexProduce': 'any',
   'NamespaceService/ListNamespaces': 'read',
   'PeerService/Deliver': 'nodes',
   'PeerService/FetchRecords': 'nodes',

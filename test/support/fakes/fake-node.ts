@@ -90,7 +90,11 @@ export class FakeNode {
       read: (request, stream, call) => this.read(request, stream, call),
       get: (request) => this.get(request),
     };
-    if (this.multiplexes) server.add(proto.MultiplexServiceDefinition, multiplexHandlers(reads));
+    if (this.multiplexes)
+      server.add(
+        proto.MultiplexServiceDefinition,
+        multiplexHandlers(reads, (stream) => this.produce(stream)),
+      );
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
       publish: () => Promise.reject(new FlotillaError('INTERNAL', 'nobody listens to the fake')),
@@ -145,11 +149,11 @@ export class FakeNode {
 
   private async produce(
     stream: DuplexStream<proto.ProduceRequest, proto.ProduceResponse>,
-    call: CallContext,
+    call?: CallContext,
   ): Promise<void> {
     this.openStreams++;
     this.producing.add(stream);
-    call.sendHeaders();
+    call?.sendHeaders();
     if (this.leader !== undefined) this.tell(stream, this.leader);
     const answers: Promise<void>[] = [];
     // What keeps one stream's batches in order: behind a refused one no other is taken in.

@@ -1,0 +1,163 @@
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import type { CallContext, DuplexStream, NestedCalls } from '../../rpc/index.js';
+import { failureToProto, type proto } from '../../wire/index.js';
+import { AnswerQueue } from './answer-queue.js';
+import { checkCommandCount, checkNewCallId } from './commands.js';
+import { ProduceCall, type ProduceCarrier, tooManyBatches } from './produce-call.js';
+
+/** The handler of EventService.Produce. */
+export type ProduceHandler = (
+  stream: DuplexStream<proto.ProduceRequest, proto.ProduceResponse>,
+  call: Pick<CallContext, 'caller' | 'sentAfterMs'>,
+) => Promise<void>;
+
+interface SessionOptions {
+  readonly produce: ProduceHandler;
+  readonly stream: DuplexStream<proto.MultiplexProduceRequest, proto.MultiplexProduceResponse>;
+  readonly call: CallContext;
+  readonly nested: NestedCalls<proto.MultiplexProduceResponse>;
+}
+
+const PRODUCE = '/flotilla.v1.EventService/Produce';
+
+/** Estimated size of an answer. */
+const ANSWER_BYTES = 256;
+
+const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
+
+/** Runs the calls of one MultiplexProduce stream. */
+export class MultiplexProduceSession implements ProduceCarrier {
+  private readonly options: SessionOptions;
+  private readonly answers: AnswerQueue<proto.ProduceAnswer>;
+  private readonly calls = new Map<number, ProduceCall>();
+  private readonly running = new Set<Promise<void>>();
+  private lastId = 0;
+  private queuedBytes = 0;
+  /** The error that ends the whole stream. */
+  private failure: unknown;
+
+  constructor(options: SessionOptions) {
+    this.options = options;
+    // Receipts bypass the budget for unsent responses, so that slow readers cannot delay them.
+    const responses = { send: options.stream.send, whenOpen: () => undefined };
+    // `receive` reports a broken stream.
+    this.answers = new AnswerQueue(
+      responses,
+      () => ANSWER_BYTES,
+      () => undefined,
+    );
+  }
+
+  async run(): Promise<void> {
+    try {
+      await this.options.stream.receive(({ commands }) => this.execute(commands));
+      for (const call of this.calls.values()) call.end();
+      await Promise.all(this.running);
+    } catch (error) {
+      await this.abort(error);
+      throw error;
+    } finally {
+      await this.answers.end();
+    }
+  }
+
+  decode(bytes: Buffer): proto.ProduceRequest | Promise<proto.ProduceRequest> {
+    const { inbound, decode } = this.options.nested;
+    // A large request is decoded on another thread, which detaches its buffer.
+    const { byteLength } = bytes;
+    let request: unknown;
+    try {
+      if (!inbound.take(byteLength)) throw tooManyBatches();
+      request = decode(PRODUCE, bytes);
+    } finally {
+      if (!(request instanceof Promise)) inbound.give(byteLength);
+    }
+    return request instanceof Promise
+      ? request.finally(() => inbound.give(byteLength))
+      : (request as proto.ProduceRequest);
+  }
+
+  respond(callId: number, value: proto.ProduceResponse): Promise<void> | undefined {
+    return this.answers.add({ callId, content: { $case: 'response', value } });
+  }
+
+  hold(bytes: number): boolean {
+    if (this.queuedBytes >= LIMITS.multiplexQueuedRequestBytes) return false;
+    this.queuedBytes += bytes;
+    const fits = this.options.nested.inbound.take(bytes);
+    if (!fits) this.release(bytes);
+    return fits;
+  }
+
+  release(bytes: number): void {
+    this.queuedBytes -= bytes;
+    this.options.nested.inbound.give(bytes);
+  }
+
+  private execute(commands: readonly proto.ProduceCommand[]): Promise<void> | undefined {
+    checkCommandCount(commands);
+    let bytes = 0;
+    for (const [at, { callId, action }] of commands.entries()) {
+      if (this.failure !== undefined) return undefined;
+      if (bytes > LIMITS.inlineBodyBytes) return nextTurn().then(() => this.execute(commands.slice(at)));
+      if (action === undefined) throw invalidArgument('commands: each needs one of open, request and end');
+      if (action.$case === 'open') this.open(callId);
+      else if (action.$case === 'end') this.calls.get(callId)?.end();
+      else {
+        bytes += action.value.byteLength;
+        this.calls.get(callId)?.push(owned(action.value, commands.length === 1));
+      }
+    }
+    return this.answers.blocked;
+  }
+
+  private open(id: number): void {
+    checkNewCallId(id, this.lastId);
+    this.lastId = id;
+    const call = new ProduceCall(id, this);
+    this.calls.set(id, call);
+    const running: Promise<void> = this.serve(call).then(() => void this.running.delete(running));
+    this.running.add(running);
+  }
+
+  private async serve(call: ProduceCall): Promise<void> {
+    const { produce, nested } = this.options;
+    const { caller } = this.options.call;
+    let end: (() => void) | undefined;
+    try {
+      end = nested.begin();
+      // The client sends no request before it has seen `opened`.
+      const sentAfterMs = performance.now();
+      void this.answers.add({ callId: call.id, content: { $case: 'opened', value: {} } });
+      await produce(call, { caller: caller.meter ? { ...caller, meter: caller.meter.again() } : caller, sentAfterMs });
+      this.finish(call.id, undefined);
+    } catch (error) {
+      if (error !== this.failure) this.finish(call.id, nested.failed(PRODUCE, undefined, error));
+    } finally {
+      this.calls.delete(call.id);
+      call.end(CALL_ENDED);
+      end?.();
+    }
+  }
+
+  /** The stream's status may imply that unanswered batches were not proposed, so a call in doubt must end first. */
+  private async abort(error: unknown): Promise<void> {
+    this.failure = error;
+    for (const call of this.calls.values()) this.options.nested.paced(() => call.end(error));
+    await Promise.race([Promise.all(this.running), sleep(LIMITS.multiplexSettleMs, undefined, { ref: false })]);
+    const unknown = new FlotillaError('OUTCOME_UNKNOWN', 'the call ended before all of its batches were answered');
+    for (const id of this.calls.keys()) this.finish(id, unknown);
+  }
+
+  private finish(callId: number, error: FlotillaError | undefined): void {
+    void this.answers.add({ callId, content: { $case: 'ended', value: { failure: error && failureToProto(error) } } });
+  }
+}
+
+/** A view would keep the requests of other calls in memory for as long as its own stream takes. */
+function owned(view: Uint8Array, isAlone: boolean): Buffer {
+  const { buffer, byteOffset, byteLength } = view;
+  const fillsBuffer = isAlone && byteLength + LIMITS.messageSlackBytes >= buffer.byteLength;
+  return fillsBuffer ? Buffer.from(buffer, byteOffset, byteLength) : Buffer.from(view);
+}

@@ -1,0 +1,111 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { DuplexStream, OnMessage } from '../../rpc/index.js';
+import type { proto } from '../../wire/index.js';
+
+/** The memory that a queued request takes in addition to its bytes. */
+const REQUEST_OVERHEAD_BYTES = 256;
+
+/** The MultiplexProduce stream that carries a call. */
+export interface ProduceCarrier {
+  /** Throws TOO_MANY_REQUESTS if the node has no memory to spare. */
+  decode(bytes: Buffer): proto.ProduceRequest | Promise<proto.ProduceRequest>;
+  respond(callId: number, response: proto.ProduceResponse): Promise<void> | undefined;
+  /** Counts bytes against the memory limits until `release`. Returns false, and counts nothing, if they do not fit. */
+  hold(bytes: number): boolean;
+  release(bytes: number): void;
+}
+
+/**
+ * One Produce call on a shared stream. While its handler is busy, requests wait here instead of in the connection,
+ * where they would delay the other calls.
+ */
+export class ProduceCall implements DuplexStream<proto.ProduceRequest, proto.ProduceResponse> {
+  readonly id: number;
+  private readonly carrier: ProduceCarrier;
+  private readonly queue: Buffer[] = [];
+  private queuedBytes = 0;
+  private receiver: { onMessage: OnMessage<proto.ProduceRequest>; settle(error: unknown): void } | undefined;
+  private isBusy = false;
+  /** Set once no more requests are accepted. */
+  private ending: { readonly error: unknown } | undefined;
+
+  constructor(id: number, carrier: ProduceCarrier) {
+    this.id = id;
+    this.carrier = carrier;
+  }
+
+  send(response: proto.ProduceResponse): Promise<void> | undefined {
+    return this.carrier.respond(this.id, response);
+  }
+
+  receive(onMessage: OnMessage<proto.ProduceRequest>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.receiver = { onMessage, settle: (error) => (error === undefined ? resolve() : reject(error)) };
+      this.drain();
+    });
+  }
+
+  /** Takes ownership of an encoded request. */
+  push(request: Buffer): void {
+    if (this.ending !== undefined) return;
+    if (!this.isBusy && this.receiver !== undefined) {
+      this.handle(request, this.receiver.onMessage);
+    } else if (this.queuedBytes < 2 * LIMITS.multiplexProduceWindowBytes && this.carrier.hold(weightOf(request))) {
+      this.queuedBytes += weightOf(request);
+      this.queue.push(request);
+    } else this.end(tooManyBatches());
+  }
+
+  /** Ends the requests. With an error, the queued ones are dropped. */
+  end(error?: unknown): void {
+    this.ending = { error: this.ending?.error ?? error };
+    if (error !== undefined) while (this.queue.length > 0) this.shift();
+    this.drain();
+  }
+
+  private shift(): Buffer | undefined {
+    const request = this.queue.shift();
+    if (request === undefined) return undefined;
+    this.queuedBytes -= weightOf(request);
+    this.carrier.release(weightOf(request));
+    return request;
+  }
+
+  private drain(): void {
+    const { receiver } = this;
+    while (receiver !== undefined && !this.isBusy) {
+      const request = this.shift();
+      if (request === undefined) {
+        if (this.ending !== undefined) receiver.settle(this.ending.error);
+        return;
+      }
+      this.handle(request, receiver.onMessage);
+    }
+  }
+
+  private handle(bytes: Buffer, onMessage: OnMessage<proto.ProduceRequest>): void {
+    try {
+      const request = this.carrier.decode(bytes);
+      const pending = request instanceof Promise ? request.then(onMessage) : onMessage(request);
+      if (pending !== undefined) void this.waitFor(pending);
+    } catch (error) {
+      this.end(error);
+    }
+  }
+
+  private async waitFor(pending: Promise<unknown>): Promise<void> {
+    this.isBusy = true;
+    await pending.catch((error: unknown) => this.end(error));
+    this.isBusy = false;
+    this.drain();
+  }
+}
+
+function weightOf({ byteLength }: Buffer): number {
+  return byteLength + REQUEST_OVERHEAD_BYTES;
+}
+
+export function tooManyBatches(): FlotillaError {
+  const message = 'too many batches are waiting on this connection; unanswered ones were not proposed: try again';
+  return new FlotillaError('TOO_MANY_REQUESTS', message);
+}

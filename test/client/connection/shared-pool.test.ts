@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { type TestContext, test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
+import { FlotillaClient } from '../../../src/client/index.js';
+import { multiplexHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
+import { proto } from '../../../src/wire/index.js';
+import { startFixture } from '../../rpc/rpc-fixture.js';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
+import { held, untilReleased } from '../../support/held.js';
+
+const EVENT = { namespace: '/a' };
+const ID = '0000000000000000000100001';
+
+function clientsOf(context: TestContext, root: FlotillaClient, count: number): FlotillaClient[] {
+  const clients = Array.from({ length: count }, (_, n) => root.forStream(`s${n}`));
+  context.after(() => Promise.all(clients.map((client) => client.close())));
+  return clients;
+}
+
+for (const multiplexes of [true, false])
+  test(`clients of 20 streams work with ${multiplexes ? 'a current' : 'an old'} node`, async (context) => {
+    const node = only((await cluster(1)).nodes);
+    await node.kill();
+    node.multiplexes = multiplexes;
+    await node.start();
+    const clients = clientsOf(context, clientOf([node]), 20);
+    await Promise.all(
+      clients.map(async (client, n) => {
+        const { id } = await client.produce({ namespace: `/${n}` });
+        assert.equal((await client.get(id)).namespace, `/${n}`);
+      }),
+    );
+    assert.equal(node.connections, multiplexes ? 2 : 21);
+  });
+
+test('batches that lose their shared connection are appended once', async (context) => {
+  const { log, nodes } = await cluster(2);
+  only(nodes).onBatch = (_, position) => (position < 4 ? 'append-silently' : 'kill');
+  const receipts = await Promise.all(clientsOf(context, clientOf(nodes), 5).map((client) => client.produce(EVENT)));
+  assert.equal(new Set(receipts.map(({ id }) => id)).size, 5);
+  assert.equal(log.batches.length, 5);
+});
+
+test('closing a client ends only its calls, and the last one releases the connections', async () => {
+  const { nodes } = await cluster(1);
+  const before = held();
+  const root = clientOf(nodes);
+  const other = root.forStream('other');
+  const [rootTail, otherTail] = [root.tail(), other.tail()];
+  await Promise.all([root.produce(EVENT), rootTail.next(), otherTail.next()]);
+  await Promise.all([assert.rejects(rootTail.next(), code('CANCELLED')), root.close(), root.close()]);
+  await assert.rejects(root.get(ID), code('CANCELLED'));
+  await assert.rejects(root.status(), code('CANCELLED'));
+  assert.throws(() => root.forStream('late'), code('CANCELLED'));
+  const last = other.forStream('last');
+  const { id } = await other.produce(EVENT);
+  assert.equal((await otherTail.next()).value?.id, id);
+  await Promise.all([last.produce(EVENT), last.close(), other.close()]);
+  await untilReleased(before);
+});
+
+test('forStream rejects an invalid name', async () => {
+  await using client = new FlotillaClient({ hosts: '127.0.0.1:1' });
+  for (const name of ['a b', undefined, 7, { stream: 'a' }])
+    assert.throws(() => client.forStream(name as string), { code: 'INVALID_ARGUMENT', message: /^stream: / });
+});
+
+/** A node that answers nothing for the stream `slow` until `resume` is called. */
+async function startWithSlowStream(context: TestContext) {
+  const { server, address } = await startFixture(context);
+  let resume = (): void => undefined;
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  const seen = { slowGets: 0, slowSequences: [] as number[], requestsPerMessage: [] as number[] };
+  const get = async ({ stream }: proto.GetRequest): Promise<proto.GetResponse> => {
+    if (stream === 'slow' && ++seen.slowGets > 0) await resumed;
+    return { event: { ...proto.Event.decode(new Uint8Array(0)), id: ID, namespace: `/${stream}` } };
+  };
+  const receipt = { firstId: ID, lastId: ID, count: 1, term: 1, logIndex: 1, incarnation: '', deadLetters: [] };
+  const handlers = multiplexHandlers({ get, read: () => assert.fail('no reads') }, (call) =>
+    call.receive(async ({ stream, requestId, producer }) => {
+      if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;
+      await call.send({ requestId, outcome: { $case: 'receipt', value: receipt } });
+    }),
+  );
+  server.add(proto.MultiplexServiceDefinition, {
+    ...handlers,
+    multiplexProduce: (stream, ...rest) => {
+      const receive: typeof stream.receive = (onMessage) =>
+        stream.receive((message) => {
+          seen.requestsPerMessage.push(message.commands.filter(({ action }) => action?.$case === 'request').length);
+          return onMessage(message);
+        });
+      return handlers.multiplexProduce({ ...stream, receive }, ...rest);
+    },
+  });
+  const root = new FlotillaClient({ hosts: address, stream: 'slow' });
+  context.after(() => root.close());
+  return { root, resume, seen };
+}
+
+test('the appends of one turn share a message', async (context) => {
+  const { root, seen } = await startWithSlowStream(context);
+  const clients = clientsOf(context, root, 30);
+  for (let round = 0; round < 2; round++) await Promise.all(clients.map((client) => client.produce(EVENT)));
+  assert.equal(seen.requestsPerMessage.at(-1), 30);
+});
+
+test('a stream that takes no batches delays no other, and keeps its order', async (context) => {
+  const { root, resume, seen } = await startWithSlowStream(context);
+  await using fast = root.forStream('fast');
+  const large = { namespace: '/a', data: randomBytes(400 * 1024) };
+  const slow = Promise.all(Array.from({ length: 30 }, () => root.produce(large)));
+  for (let round = 0; round < 30; round++) await fast.produce(large);
+  assert.deepEqual(seen.slowSequences, [1]);
+  resume();
+  await slow;
+  assert.deepEqual(
+    seen.slowSequences,
+    Array.from({ length: 30 }, (_, n) => n + 1),
+  );
+});
+
+test('unanswered gets of one stream do not hold up those of another', async (context) => {
+  const { root, resume, seen } = await startWithSlowStream(context);
+  await using fast = root.forStream('fast');
+  await fast.get(ID);
+  // Without timeouts, nothing but the reserve lets the other stream's gets through.
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const slow = Promise.all(Array.from({ length: 600 }, () => root.get(ID)));
+  const events = await Promise.all(Array.from({ length: 40 }, () => fast.get(ID)));
+  assert.ok(events.every(({ namespace }) => namespace === '/fast'));
+  while (seen.slowGets < LIMITS.multiplexUnansweredCalls - 40) await fast.get(ID);
+  resume();
+  assert.ok((await slow).every(({ namespace }) => namespace === '/slow'));
+  context.mock.timers.reset();
+});
