@@ -93,11 +93,11 @@ export function accountTable(accounts: readonly AccountInfo[]): string {
     permissions.map(wordsOf).join('; '),
     rateLimits.join(', '),
   ]);
-  return tableOf([['NAME', 'MADE', 'MAY', 'RATE LIMITS'], ...rows]);
+  return tableOf([['NAME', 'CREATED', 'PERMISSIONS', 'RATE LIMITS'], ...rows]);
 }
 
 function wordsOf({ actions, streams, namespaces }: Permission): string {
-  const on = streams.length === 0 ? [] : [`in ${streams.join(', ')}`];
-  const only = namespaces.length === 0 ? [] : [`with ${namespaces.join(', ')}`];
+  const on = streams.length === 0 ? [] : [`on ${streams.join(', ')}`];
+  const only = namespaces.length === 0 ? [] : [`for ${namespaces.join(', ')}`];
   return [actions.join(', '), ...on, ...only].join(' ');
 }

@@ -83,7 +83,7 @@ function rowOf({ sequence, state, why, records, counters, terms, bytes, checkpoi
 function checkpointText(found: InspectedSegment['checkpoint']): string {
   if (found === undefined) return '-';
   const { index, term, sound, why } = found;
-  return `after ${index} of term ${term}, ${sound ? 'sound' : `damaged: ${why}`}`;
+  return `after ${index} of term ${term}, ${sound ? 'intact' : `corrupt: ${why}`}`;
 }
 
 function range(found: { readonly from: number; readonly to: number } | undefined): string {

@@ -154,7 +154,7 @@ class ProduceRun {
       note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
       return EXIT.interrupted;
     }
-    const taken = this.job.nonDurable && this.acknowledged > 0 ? `; ${this.nodes} nodes took them for listeners` : '';
+    const taken = this.job.nonDurable && this.acknowledged > 0 ? `; nodes with subscribers: ${this.nodes}` : '';
     if (!this.job.json)
       await this.output.write(`Successfully produced ${this.acknowledged} events to ${this.where()}${taken}\n`);
     await this.output.flush();

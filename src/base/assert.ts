@@ -23,7 +23,7 @@ export function present<T>(value: T | undefined | null, message: string): T {
  */
 export function advanced<Position extends number>(from: Position, to: Position, what: string): Position {
   if (to > from) return to;
-  throw new AssertionFailure(`${what} got no further: from ${from} it would go on at ${to}, over and over`);
+  throw new AssertionFailure(`${what} made no progress: the position after ${from} is ${to}`);
 }
 
 /** Marks a branch that the types rule out. */

@@ -47,8 +47,8 @@ export class AuditLog {
     this.status?.tell(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });
     // Anybody can make as many failing calls as they like.
     if (code !== 'OK' && !this.isNews(`${peer.replace(/:\d+$/, '')} ${principal} ${method} ${code}`)) return;
-    if (isRefusal) this.logger.warn(fields, 'a call was refused');
-    else this.logger.info(fields, 'an administrative call');
+    if (isRefusal) this.logger.warn(fields, 'request rejected');
+    else this.logger.info(fields, 'administrative request');
   };
 
   private isNews(kind: string): boolean {

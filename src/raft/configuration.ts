@@ -129,7 +129,7 @@ export interface MemberChange {
  * is no member, and where no server would be left to vote.
  */
 export function changeConfiguration(current: Configuration, changes: readonly MemberChange[]): Configuration {
-  if (isJoint(current)) throw invalidArgument('another change of the members is under way');
+  if (isJoint(current)) throw invalidArgument('another membership change is in progress');
   const voters = new Set(current.voters);
   const learners = new Set(current.learners);
   const named = new Set<ActorId>();
@@ -146,7 +146,7 @@ export function changeConfiguration(current: Configuration, changes: readonly Me
   if (voters.size === 0) throw invalidArgument('no voter would be left');
   const next = { voters: ascending(voters), learners: ascending(learners) };
   const sameVoters = sameActors(next.voters, current.voters);
-  if (sameVoters && sameActors(next.learners, current.learners)) throw invalidArgument('the members are that already');
+  if (sameVoters && sameActors(next.learners, current.learners)) throw invalidArgument('the membership would not change');
   return { ...next, outgoing: sameVoters ? [] : current.voters };
 }
 

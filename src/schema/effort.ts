@@ -20,7 +20,7 @@ export class Effort {
   spend(steps: number): void {
     this.steps += steps;
     if (this.steps > LIMITS.schemaSteps)
-      throw new TooMuchEffort(`takes more than ${LIMITS.schemaSteps} steps to check: send less, or ask for less`);
+      throw new TooMuchEffort(`takes more than ${LIMITS.schemaSteps} steps to check: shrink the event or the schema`);
   }
 
   /** Begins a nested call. Throws {@link TooMuchEffort}. */

@@ -134,7 +134,7 @@ const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 /** An event that is not what a schema asks for, or has no namespace. */
 interface Broken {
   readonly position: number;
-  /** Such as `data at "/total" must be >= 0, says the schema of "/orders/**"`. */
+  /** Such as `data at "/total" must be >= 0 (schema for "/orders/**")`. */
   readonly reason: string;
 }
 
@@ -186,7 +186,7 @@ function reasonAgainst(body: BodyReader, position: number, schemas: readonly Com
   const value = jsonOf(body, position);
   for (const { glob, schema } of schemas) {
     const why = 'problem' in value ? value.problem : violationOf(schema, value.json);
-    if (why !== undefined) return `data ${why}, says the schema of ${excerpt(glob.pattern)}`;
+    if (why !== undefined) return `data ${why} (schema for ${excerpt(glob.pattern)})`;
   }
   return undefined;
 }

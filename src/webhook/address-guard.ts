@@ -29,7 +29,7 @@ export class AddressGuard {
   /** Why an address may not be connected to; undefined where it may. */
   refusalOf(address: string): string | undefined {
     if (isPublic(address) || isIn(this.allowed, address)) return undefined;
-    return `${address} is no public address; --webhook-allow ${address} lets webhooks go there`;
+    return `${address} is not a public address; to allow it, start every node with --webhook-allow ${address}`;
   }
 
   /** In place of `dns.lookup`: what it returns is connected to, so that a name can't lead elsewhere in between. */

@@ -53,7 +53,7 @@ export class WebhookSender implements WebhookTransport {
     return this.connections.run(request.webhook, async () => {
       const { timeoutMs } = request.webhook;
       const ending = new AbortController();
-      const end = (): void => ending.abort(new Error('it was given up'));
+      const end = (): void => ending.abort(new Error('the request was cancelled'));
       const timer = setTimeout(() => ending.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
       // AbortSignal.any would leave something of each request with a signal that outlives them all.
       setMaxListeners(0, signal);
@@ -80,13 +80,13 @@ export class WebhookSender implements WebhookTransport {
       const { location, ...received } = await this.send(url, url.origin === origin ? withSecrets : post, signal);
       const answer = { ...received, answer: redact(received.answer, webhook.headers) };
       if (location === undefined) return answer;
-      const target = `it leads to ${excerpt(redact(location, webhook.headers))}`;
+      const target = `the redirect to ${excerpt(redact(location, webhook.headers))}`;
       if (!REDIRECTS.includes(answer.status) || redirects >= webhook.maxRedirects)
-        return { ...answer, error: `${target}, where this webhook does not follow` };
+        return { ...answer, error: `${target} was not followed; check the URL and max-redirects` };
       const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined;
       // What was encrypted stays so.
       if (next === undefined || (next.protocol !== url.protocol && next.protocol !== 'https:'))
-        return { ...answer, error: `${target}, where no webhook may go` };
+        return { ...answer, error: `${target} has an invalid or insecure URL` };
       url = next;
     }
   }
@@ -156,7 +156,7 @@ function answerTo(request: ClientRequest): Promise<IncomingMessage> {
     request.once('response', resolve);
     // Also later: the target may close before it has read all.
     request.on('error', reject);
-    request.once('close', () => reject(new Error('the target has closed the connection without an answer')));
+    request.once('close', () => reject(new Error('the target closed the connection without responding')));
   });
 }
 

@@ -37,10 +37,10 @@ test('changes lead to the configuration of the table', () => {
 
 test('changes that make no sense are refused', () => {
   const table: [current: Configuration, changes: MemberChange[], words: RegExp][] = [
-    [configuration([1, 2], [1]), [voter(3)], /another change of the members is under way/],
-    [configuration([1]), [], /the members are that already/],
-    [configuration([1, 2]), [voter(2)], /the members are that already/],
-    [configuration([1], [], [2]), [learner(2)], /the members are that already/],
+    [configuration([1, 2], [1]), [voter(3)], /another membership change is in progress/],
+    [configuration([1]), [], /the membership would not change/],
+    [configuration([1, 2]), [voter(2)], /the membership would not change/],
+    [configuration([1], [], [2]), [learner(2)], /the membership would not change/],
     [configuration([1]), [removed(2)], /actor 2 is not a member/],
     [configuration([1]), [removed(1)], /no voter would be left/],
     [configuration([1]), [learner(1)], /no voter would be left/],

@@ -68,7 +68,7 @@ test('the refusal names the event, the place and the schema, and nothing of the 
     cluster.stream(2).submit(packBody([good, good, { namespace, data: Buffer.from(data) }]));
   const refusals = [
     assert.rejects(refused('/orders/2', '{"total":-1}'), {
-      message: 'events[2].data at "/total" must be >= 0, says the schema of "/orders/**"; nothing was appended',
+      message: 'events[2].data at "/total" must be >= 0 (schema for "/orders/**"); nothing was appended',
     }),
     assert.rejects(refused('/orders/2', 'x'), { message: /^events\[2\]\.data must be JSON: .* "\/orders\/\*\*"; / }),
     assert.rejects(refused('/orders/2', `{"total":1}${' '.repeat(262_144)}`), { message: /at most 262144 bytes/ }),

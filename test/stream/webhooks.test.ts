@@ -164,7 +164,7 @@ test('a webhook that is to pause with an undeliverable event keeps it, and does 
   await answer(500);
   await cluster.advance(2000);
   await answer(500);
-  assert.match(state()?.webhook.pausedFor ?? '', /was sent 2 times in vain; at last: status 500$/);
+  assert.match(state()?.webhook.pausedFor ?? '', /was not delivered in 2 attempts; last error: status 500$/);
   assert.equal(state()?.parked, 0);
   void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '' } });
   await cluster.advance(1000);

@@ -179,7 +179,7 @@ describe('webhook: where it may go', () => {
       '2002:7f00:1:: 2001:db8::1';
     for (const address of allowed) assert.equal(guard.refusalOf(address), undefined, address);
     for (const address of refused.split(' '))
-      assert.match(guard.refusalOf(address) ?? '', /no public address/, address);
+      assert.match(guard.refusalOf(address) ?? '', /not a public address/, address);
   });
 
   it('an address, however it is spelled, and a name that leads to one, are refused without a connection', async () => {
@@ -187,7 +187,7 @@ describe('webhook: where it may go', () => {
     const guard = guardOf();
     for (const host of ['127.0.0.1', '2130706433', '0x7f.1', '[::ffff:127.0.0.1]', 'localhost']) {
       const { status, error } = await send(`http://${host}:${receiver.port}/`, {}, guard);
-      assert.deepEqual([status, /is no public address; --webhook-allow/.test(error)], [0, true], `${host}: ${error}`);
+      assert.deepEqual([status, /not a public address.*--webhook-allow/.test(error)], [0, true], `${host}: ${error}`);
     }
     assert.equal(receiver.requests.length, 0);
   });
@@ -201,7 +201,7 @@ describe('webhook: where it may go', () => {
     const guard = new AddressGuard([parseNetwork('127.0.0.1')], resolve);
     const url = `http://rebinding.example:${receiver.port}/`;
     assert.equal((await send(url, {}, guard)).status, 204);
-    assert.match((await send(url, {}, guard)).error, /^rebinding\.example: 127\.0\.0\.2 is no public address/);
+    assert.match((await send(url, {}, guard)).error, /^rebinding\.example: 127\.0\.0\.2 is not a public address/);
     assert.equal(receiver.requests.length, 1);
   });
 
@@ -212,13 +212,13 @@ describe('webhook: where it may go', () => {
     const near = await leadingTo(target.url);
     const unfollowed = await send(near.url);
     assert.deepEqual([unfollowed.status, target.requests.length], [307, 0]);
-    assert.match(unfollowed.error, /where this webhook does not follow/);
+    assert.match(unfollowed.error, /was not followed/);
     assert.equal((await send(near.url, { maxRedirects: 1 })).status, 204);
     const twice = await leadingTo(near.url);
     assert.equal((await send(twice.url, { maxRedirects: 1 })).status, 307);
     assert.equal((await send((await leadingTo(target.url, 302)).url, { maxRedirects: 5 })).status, 302);
     const secret = await leadingTo(`http://127.0.0.2:${target.port}/`);
-    assert.match((await send(secret.url, { maxRedirects: 5 })).error, /^127\.0\.0\.2 is no public address/);
+    assert.match((await send(secret.url, { maxRedirects: 5 })).error, /^127\.0\.0\.2 is not a public address/);
     assert.match(
       (await send((await leadingTo('file:///etc/passwd')).url, { maxRedirects: 5 })).error,
       /no webhook may/,

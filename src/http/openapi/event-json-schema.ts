@@ -11,7 +11,7 @@ const NEW_EVENT_KEYS = {
   parentId: { ...ID, description: 'the event that caused this one' },
   metadata: { type: 'object', additionalProperties: TEXT },
   data: { type: 'string', description: 'text' },
-  dataBase64: { type: 'string', description: 'what is not text, in place of data' },
+  dataBase64: { type: 'string', description: 'binary data in Base64; an alternative to data' },
 } as const;
 
 export const NEW_EVENT: Schema = {
@@ -24,7 +24,7 @@ export const NEW_EVENT: Schema = {
       description: 'when consumer groups and webhooks receive the event: ISO 8601 or Unix milliseconds',
     },
     delayMs: { type: 'integer', minimum: 0, description: 'alternative to deliverAt: delay after the append' },
-    durable: { type: 'boolean', description: 'false: not stored, only for those who are listening now' },
+    durable: { type: 'boolean', description: 'if false, send to current subscribers without storing' },
   },
   required: ['namespace'],
   examples: [{ namespace: '/orders/7', type: 'placed', data: '{"total":42}' }],
@@ -44,7 +44,7 @@ export const EVENT: Schema = {
 /** What an event is in other people's words; `newEventFromCloudEvent` checks it. */
 export const CLOUD_EVENT: Schema = {
   type: 'object',
-  description: 'CloudEvents 1.0: the subject is the namespace, or the source where there is none',
+  description: 'CloudEvents 1.0: the namespace is the subject, or the source if there is no subject',
   properties: {
     specversion: TEXT,
     id: TEXT,

@@ -37,10 +37,10 @@ export interface Webhook {
   readonly incarnation: string;
 }
 
-/** Why a webhook sends nothing in a stream of this incarnation; empty: it does. */
+/** Why the webhook is paused in this incarnation, or empty if it is active. The result is never stored. */
 export function pauseOf(webhook: Pick<Webhook, 'pausedFor' | 'incarnation'>, incarnation: string): string {
   if (webhook.pausedFor !== '' || webhook.incarnation === incarnation) return webhook.pausedFor;
-  return 'the stream was restored: resume it where it is to send from here';
+  return 'the stream was restored; resume the webhook if this copy should send';
 }
 
 /** One request of a webhook, and what came of it. */

@@ -8,7 +8,7 @@ export function isPausedIn(stream: Stream, { webhook, isPaused = false }: Consum
 /** Pauses or resumes a consumer group or a webhook. A webhook that is already paused keeps its reason. */
 export async function changePause(stream: Stream, group: ConsumerGroup, isPaused: boolean): Promise<void> {
   if (isPausedIn(stream, group) === isPaused) return;
-  const webhook = { pausedFor: isPaused ? 'somebody has paused it' : '', incarnation: stream.group.incarnation };
+  const webhook = { pausedFor: isPaused ? 'requested by an operator' : '', incarnation: stream.group.incarnation };
   const change = group.webhook === undefined ? { isPaused } : { webhook };
   await stream.consumers.change({ action: 'set', name: group.name, ...change });
 }

@@ -40,6 +40,7 @@ export class DeliveryHistory {
 
   get parkingReason(): string {
     const { failures, lastError } = this;
-    return `not acknowledged in ${failures} attempts${lastError === undefined ? '' : `; last error: ${lastError}`}`;
+    const attempts = failures === 1 ? '1 attempt' : `${failures} attempts`;
+    return `not acknowledged in ${attempts}${lastError === undefined ? '' : `; last error: ${lastError}`}`;
   }
 }

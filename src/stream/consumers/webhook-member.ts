@@ -135,15 +135,15 @@ export class WebhookMember {
 
   private pauseReason(attempt: WebhookAttempt): string | undefined {
     const { webhook, settings } = this.options.group;
-    if (attempt.status === GONE) return `the target has answered ${GONE} to event ${attempt.id}: it wants no more`;
+    if (attempt.status === GONE) return `the target returned ${GONE} Gone for event ${attempt.id}`;
     if (webhook.onUndeliverable === 'park' || attempt.attempt < settings.maxDeliveries) return undefined;
-    return `event ${attempt.id} was ${inVain(attempt)}`;
+    return `event ${attempt.id} was ${reasonFor(attempt)}`;
   }
 
   private refusalOf(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Refusal, 'id'> {
     const { group, random } = this.options;
     const { settings } = group;
-    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: inVain(attempt) };
+    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: reasonFor(attempt) };
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
     // Targets that fail together are not asked together again.
     const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));
@@ -164,6 +164,6 @@ export async function attemptTo(
   return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
 }
 
-function inVain({ attempt, status, error }: WebhookAttempt): string {
-  return `sent ${attempt} times in vain; at last: ${error || `status ${status}`}`;
+function reasonFor({ attempt, status, error }: WebhookAttempt): string {
+  return `not delivered in ${attempt} attempt${attempt === 1 ? '' : 's'}; last error: ${error || `status ${status}`}`;
 }

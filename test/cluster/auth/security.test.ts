@@ -141,7 +141,7 @@ test('a cluster with a key', async (context) => {
     assert.match(await outcomeOf('key', 'list'), /^1 .*API key cli may not admin/s);
     assert.match(
       (await cluster.command(node, ['key', 'list', ...holder])).stdout,
-      /^cli .*append, read with \/cli\/\*\*$/m,
+      /^cli .*append, read for \/cli\/\*\*$/m,
     );
     assert.equal((await cluster.command(node, ['key', 'revoke', 'cli', ...holder])).code, 0);
   });

@@ -94,7 +94,7 @@ test(
     assert.ok(Number(second?.at) - Number(first?.at) >= 1000, 'it waits as long as it is asked to');
     const errors = attempts.filter(({ error }) => error !== '').map(({ error }) => error);
     assert.equal(errors[0], 'no answer within 300 ms');
-    assert.match(errors[1] ?? '', /^127\.0\.0\.2 is no public address/);
+    assert.match(errors[1] ?? '', /^127\.0\.0\.2 is not a public address/);
     assert.match(errors.at(-1) ?? '', /ECONNREFUSED/);
     assert.equal(attempts.find(({ status }) => status === 500)?.answer, 'status 500');
     await back.stop();
@@ -168,18 +168,18 @@ test(
         return pausedFor === '' ? undefined : pausedFor;
       });
     await webhook.create({ url: receiver.url, backoffMs: 5, maxDeliveries: 3 });
-    assert.equal(await paused(), `the target has answered 410 to event ${ids[6]}: it wants no more`);
+    assert.equal(await paused(), `the target returned 410 Gone for event ${ids[6]}`);
     const came = [...ids.slice(0, 2), ids[2], ids[2], ...ids.slice(2, 7)];
     assert.deepEqual(receiver.ids, came);
     const { value: parked } = await client.group('shop').parked().next();
     assert.deepEqual([parked?.event.id, parked?.attempts], [ids[2], 3]);
-    assert.equal(parked?.reason, 'sent 3 times in vain; at last: status 400');
+    assert.equal(parked?.reason, 'not delivered in 3 attempts; last error: status 400');
 
     wrong = [[ids[7], 503]];
     await webhook.set({ onUndeliverable: 'pause' });
     assert.notEqual((await webhook.info()).pausedFor, '', 'a change alone does not let it go on');
     await webhook.resume();
-    assert.equal(await paused(), `event ${ids[7]} was sent 3 times in vain; at last: status 503`);
+    assert.equal(await paused(), `event ${ids[7]} was not delivered in 3 attempts; last error: status 503`);
     wrong = [[ids[7], 503]];
     await webhook.resume();
     await until('it has all its attempts again', () => receiver.ids.filter((id) => id === ids[7]).length === 6);
@@ -239,7 +239,7 @@ test(
     };
     const receiver = await Receiver.start();
     const [, secret = ''] = /^secret +(whsec_\S+)\n/.exec(await run('create', 'shop', receiver.url, '-n', '/a')) ?? [];
-    assert.match(await run('show', 'SHOP'), /^state +runs\nfilter +-n '?\/a'?\norder +all\n/m);
+    assert.match(await run('show', 'SHOP'), /^state +active\nfilter +-n '?\/a'?\norder +all\n/m);
     assert.match(await run('test', 'shop'), / {2}test-\S+ {2}1 {2}204 {2}\d+ ms\n$/);
     const [test] = receiver.requests;
     assert.ok(test !== undefined);
@@ -263,7 +263,7 @@ test(
       await run('attempts', 'shop', '-l', '1'),
       /^\S+Z {2}0*300001 {2}\d+ {2}500 {2}\d+ ms {2}status 500\n$/,
     );
-    assert.match(await run('pause', 'shop'), /^state +paused: somebody has paused it$/m);
+    assert.match(await run('pause', 'shop'), /^state +paused: requested by an operator$/m);
     const failed = await command('test', 'shop');
     assert.deepEqual(
       [failed.code, failed.stderr],

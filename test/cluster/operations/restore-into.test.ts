@@ -72,7 +72,7 @@ test(
     );
     const pauses = async () =>
       [await orders.webhook('shop').info(), await copy.webhook('shop').info()].map((each) => each.pausedFor);
-    assert.deepEqual(await pauses(), ['', 'the stream was restored: resume it where it is to send from here']);
+    assert.deepEqual(await pauses(), ['', 'the stream was restored; resume the webhook if this copy should send']);
     await copy.webhook('shop').resume();
     assert.deepEqual(await pauses(), ['', '']);
     await assert.rejects(copy.produce({ namespace: '/typed/1', data: '5' }), { code: 'SCHEMA_VIOLATION' });

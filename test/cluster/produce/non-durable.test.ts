@@ -183,7 +183,7 @@ test(
     const event = { namespace: '/a', data: 'x', durable: false };
     await until('the command listens, too', async () => {
       const { stdout } = await cluster.command(node, ['produce', '--non-durable', '-n', '/other', '-d', 'x']);
-      assert.equal(stdout, 'Successfully produced 1 events to /other; 1 nodes took them for listeners\n');
+      assert.equal(stdout, 'Successfully produced 1 events to /other; nodes with subscribers: 1\n');
       return text.includes('/other');
     });
 
@@ -215,6 +215,6 @@ test(
   'the example of docs/guides/non-durable-events.md prints what it hears',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/non-durable-events.md', 'nonDurable', cluster.node(1));
-    assert.deepEqual(output.split('\n').sort(), ['', '1 node took it', 'false /cursors/ann { x: 3 }']);
+    assert.deepEqual(output.split('\n').sort(), ['', 'false /cursors/ann { x: 3 }', 'nodes with subscribers: 1']);
   }),
 );

@@ -154,7 +154,7 @@ test(
     for (let run = 1; run <= 2; run++)
       assert.equal(
         await outputOf('guides/producing.md', 'openProducer', cluster.node(3)),
-        '3 batches are there\n',
+        '3 batches appended\n',
         `run ${run}`,
       );
     assert.deepEqual(

@@ -134,7 +134,7 @@ test(
       dead.push(event.text());
       assert.equal(metadata.get('dead-namespace'), `/orders/${event.text()}`);
       assert.equal(namespace, `/$dead/orders/${event.text()}`);
-      assert.match(metadata.get('dead-reason') ?? '', /^data at "" must be object, says the schema/);
+      assert.match(metadata.get('dead-reason') ?? '', /^data at "" must be object \(schema for/);
     }
     assert.deepEqual(
       dead,
