@@ -227,7 +227,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['max in flight', `${group.maxInFlight}, ${group.maxInFlightPerMember} per consumer`],
   ];
   const members = group.members.map(({ address, inFlight }) => [address, String(inFlight)]);
-  const listed = members.length === 0 ? '' : `\n${tableOf([['CONSUMER', 'IN FLIGHT'], ...members])}`;
+  const listed = members.length === 0 ? '' : `\n${tableOf([['MEMBER', 'IN FLIGHT'], ...members])}`;
   await printResult(`${tableOf(rows)}${listed}`);
 }
 

@@ -263,7 +263,8 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       },
       onFailure: (failure, address) => {
         if (failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED') onFatal(failure);
-        if (failure !== undefined && this.logRefusal(`actor ${actor} at ${address} rejected this node`, failure)) return;
+        if (failure !== undefined && this.logRefusal(`actor ${actor} at ${address} rejected this node`, failure))
+          return;
         const reason = failure?.message ?? 'no answer';
         logger.debug({ peer: actor, link, failure: reason }, 'a link was lost or could not be opened');
       },

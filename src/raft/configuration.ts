@@ -146,7 +146,8 @@ export function changeConfiguration(current: Configuration, changes: readonly Me
   if (voters.size === 0) throw invalidArgument('no voter would be left');
   const next = { voters: ascending(voters), learners: ascending(learners) };
   const sameVoters = sameActors(next.voters, current.voters);
-  if (sameVoters && sameActors(next.learners, current.learners)) throw invalidArgument('the membership would not change');
+  if (sameVoters && sameActors(next.learners, current.learners))
+    throw invalidArgument('the membership would not change');
   return { ...next, outgoing: sameVoters ? [] : current.voters };
 }
 

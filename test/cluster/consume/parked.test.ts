@@ -85,7 +85,7 @@ test(
     await until('all are parked', async () => (await client.group('work').info()).parked === 3);
     assert.match(
       await run('group', 'show', 'work'),
-      /^group +work\nfilter +-n '.*'\norder +all\n(.*\n)+parked +3\n(.*\n)+\nCONSUMER +IN FLIGHT\n127\.0\.0\.1:\d+ +0\n$/,
+      /^group +work\nfilter +-n '.*'\norder +all\n(.*\n)+parked +3\n(.*\n)+\nMEMBER +IN FLIGHT\n127\.0\.0\.1:\d+ +0\n$/,
     );
     stop.abort();
     await member;
