@@ -126,7 +126,7 @@ function listCommand(): Command {
     if (settings.flag('json')) return await printResult(webhooks);
     const rows = webhooks.map((webhook) => [
       webhook.name,
-      webhook.pausedFor === '' ? 'active' : 'paused',
+      webhook.pausedFor === '' ? 'running' : 'paused',
       ...[webhook.lag, webhook.acknowledged, webhook.parked].map(String),
       webhook.url,
     ]);
@@ -276,7 +276,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
   return [
     ['webhook', webhook.name],
     ['url', webhook.url],
-    ['state', webhook.pausedFor === '' ? 'active' : `paused: ${webhook.pausedFor}`],
+    ['state', webhook.pausedFor === '' ? 'running' : `paused: ${webhook.pausedFor}`],
     ['filter', termsOf(webhook).join(' ')],
     ['order', webhook.order],
     ['format', webhook.format],

@@ -70,7 +70,7 @@ test('the refusal names the event, the place and the schema, and nothing of the 
     assert.rejects(refused('/orders/2', '{"total":-1}'), {
       message: 'events[2].data at "/total" must be >= 0 (schema for "/orders/**"); nothing was appended',
     }),
-    assert.rejects(refused('/orders/2', 'x'), { message: /^events\[2\]\.data must be JSON: .* "\/orders\/\*\*"; / }),
+    assert.rejects(refused('/orders/2', 'x'), { message: /^events\[2\]\.data must be JSON: .* "\/orders\/\*\*"\); / }),
     assert.rejects(refused('/orders/2', `{"total":1}${' '.repeat(262_144)}`), { message: /at most 262144 bytes/ }),
   ];
   await cluster.commitIsKnown();

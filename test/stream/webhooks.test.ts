@@ -151,7 +151,7 @@ test('a webhook that pauses sends nothing more, however soon the event would com
   cluster.holds = () => false;
   cluster.deliver();
   await cluster.advance(1000);
-  assert.match(state()?.webhook.pausedFor ?? '', /^the target has answered 410/);
+  assert.match(state()?.webhook.pausedFor ?? '', /^the target returned 410/);
   assert.deepEqual(target.events, [1]);
   void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '' } });
   await cluster.advance(1000);

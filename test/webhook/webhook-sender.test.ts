@@ -221,7 +221,7 @@ describe('webhook: where it may go', () => {
     assert.match((await send(secret.url, { maxRedirects: 5 })).error, /^127\.0\.0\.2 is not a public address/);
     assert.match(
       (await send((await leadingTo('file:///etc/passwd')).url, { maxRedirects: 5 })).error,
-      /no webhook may/,
+      /invalid or insecure URL/,
     );
     assert.equal(target.requests.length, 1);
   });

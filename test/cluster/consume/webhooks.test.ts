@@ -239,7 +239,7 @@ test(
     };
     const receiver = await Receiver.start();
     const [, secret = ''] = /^secret +(whsec_\S+)\n/.exec(await run('create', 'shop', receiver.url, '-n', '/a')) ?? [];
-    assert.match(await run('show', 'SHOP'), /^state +active\nfilter +-n '?\/a'?\norder +all\n/m);
+    assert.match(await run('show', 'SHOP'), /^state +running\nfilter +-n '?\/a'?\norder +all\n/m);
     assert.match(await run('test', 'shop'), / {2}test-\S+ {2}1 {2}204 {2}\d+ ms\n$/);
     const [test] = receiver.requests;
     assert.ok(test !== undefined);
