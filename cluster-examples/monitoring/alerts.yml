@@ -159,6 +159,13 @@ groups:
           summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} lost events to retention.
           runbook_url: docs/operations/runbook.md#events-skipped
 
+      - alert: FlotillaScheduledEventsDeleted
+        expr: increase(flotilla_scheduled_events_removed_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Retention on node {{ $labels.instance }} deleted scheduled events before they were due.
+          runbook_url: docs/operations/runbook.md#scheduled-events-deleted
+
       - alert: FlotillaLogLinesDropped
         expr: increase(flotilla_log_lines_dropped_total[10m]) > 0
         labels: { severity: warning }

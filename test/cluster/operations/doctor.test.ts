@@ -201,7 +201,7 @@ test(
       const { certificate, key } = authority.identify('own', ['localhost'], new Date(Date.now() - daysAgo * DAY_MS));
       writeFileSync(path, `${certificate}\n${key}`);
     };
-    issue(725);
+    issue(815);
     node.environment = { FLOTILLA_SERVER_TLS_CERT: path, FLOTILLA_SERVER_TLS_KEY: path };
     await cluster.start();
     const { ca, identity } = cluster.key;
