@@ -7,6 +7,8 @@ import { VERSION } from '../version.js';
 import { checkConsumers } from './consumer-checks.js';
 import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
 
+type ReportedParts = Pick<NodeParts, 'config' | 'directory' | 'space' | 'security' | 'versions'>;
+
 export interface ReportedNode {
   /** Undefined until the node has joined its cluster. */
   readonly member: () => ClusterMember | undefined;
@@ -16,11 +18,11 @@ export interface ReportedNode {
 
 /** Runs the health checks that need only this node, and collects the facts for the others. */
 export class NodeReporter {
-  private readonly parts: NodeParts;
+  private readonly parts: ReportedParts;
   private readonly node: ReportedNode;
   private readonly probe: SyncProbe;
 
-  constructor(parts: NodeParts, node: ReportedNode) {
+  constructor(parts: ReportedParts, node: ReportedNode) {
     this.parts = parts;
     this.node = node;
     this.probe = new SyncProbe(parts.directory.path);

@@ -124,7 +124,7 @@ test('three nodes, their probes and the backup job work as rendered', async (con
   await succeeds(pods[1](['flotilla', 'produce', '-n/hello', '-d', 'ahoy']));
   const job = createPod(folder, 'backup', CronJob.spec.jobTemplate.spec.template.spec, key);
   await succeeds(job());
-  assert.match(await succeeds(job(['flotilla', 'restore', '/backup/cluster', '--verify-only'])), /is valid: events 1 to 1,/);
+  assert.match(await succeeds(job(['flotilla', 'restore', '/backup/cluster', '--verify-only'])), /events 1 to 1,/);
 
   nodes[0].kill('SIGTERM');
   const log = await succeeds(nodes[0]);

@@ -38,7 +38,7 @@ test(
 
     await context.test('a failed run removes the stream, and an existing stream is never used', async () => {
       const failed = await cluster.command(node, ['bench', 'produce', '--size', '2MiB', '--in-flight', '1']);
-      assert.match(failed.stderr, /TOO_LARGE/);
+      assert.match(failed.stderr, /exceed this node's limit/);
       const refused = await cluster.command(node, ['bench', 'produce', '--stream', 'default']);
       assert.match(refused.stderr, /always uses a temporary stream/);
       assert.deepEqual([await streams(), (await client.stream()).events], [['default'], 0]);
