@@ -17,8 +17,8 @@ export class SnapshotRead<State> extends EventRead {
   private phase: 'trusting' | 'rejecting' | 'replaying' = 'trusting';
 
   constructor(
-    context: ClientContext,
-    options: ReadOptions,
+    context: Pick<ClientContext, 'stream' | 'incarnation'>,
+    options: Pick<ReadOptions, 'glob' | 'consistency' | 'onStarted' | 'signal'>,
     snapshots: Snapshots<State>,
     onSnapshot: SnapshotRead<State>['onSnapshot'],
   ) {

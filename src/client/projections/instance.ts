@@ -100,7 +100,7 @@ export class Instance<Out, Transaction> {
     const { name } = this.definition;
     const { onError } = this.options;
     if (error instanceof FlotillaError && error.code === 'POSITION_REMOVED') {
-      const message = `retention has overtaken projection "${name}"; rebuild it, or seek past the gap: ${error.message}`;
+      const message = `retention overtook projection "${name}"; rebuild it, or seek past the gap: ${error.message}`;
       throw new FlotillaError(error.code, message, { cause: error });
     }
     const isOutage = this.hasJoined && error instanceof FlotillaError && (error.retryable || error.uncertain);

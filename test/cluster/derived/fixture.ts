@@ -44,6 +44,8 @@ export async function securedNode(): Promise<
     const connectWith: Fixture['connectWith'] = async (...grants) =>
       open({ apiKey: (await client.access.createKey(`key-${++names}`, grants)).secret });
     await client.createStream(stream);
+    // This waits until a new cluster has activated version 4.
+    await client.projections();
     await body({ context, stream, client, connect, connectWith });
   };
 }
