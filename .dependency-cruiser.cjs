@@ -62,6 +62,7 @@ const OWNERS = {
   rapidoc: 'src/http',
   pino: 'src/telemetry',
   'prom-client': 'src/telemetry',
+  tinypool: 'src/node',
   yaml: 'src/node',
   commander: 'cli',
   'fastest-levenshtein': '(cli|src/client)',
@@ -123,7 +124,7 @@ module.exports = {
       name: 'enter-through-index',
       comment:
         'a folder of src is entered through its index.ts, or one that has an index.ts of its own; the ' +
-        'generated code, the gRPC server and the node supervisor by file',
+        'generated code, the gRPC server, the batch decoder and the node supervisor by file',
       severity: 'error',
       from: { path: '^(?:src/([^/]+)|cli)/' },
       to: {
@@ -133,6 +134,7 @@ module.exports = {
           '/index\\.ts$',
           '^src/wire/gen/',
           '^src/rpc/server\\.ts$',
+          '^src/grpc/decode-batch\\.ts$',
           '^src/node/node-supervisor\\.ts$',
         ],
       },

@@ -79,7 +79,7 @@ async function bundleCommand(root, made) {
     entryPoints: [
       'cli/main.js',
       'src/node/watchdog-thread.js',
-      'src/grpc/batch-worker.js',
+      'src/node/threads/pool-worker.js',
       'src/storage/index-files/merge-worker.js',
     ].map((path) => join(made, path)),
     entryNames: '[name]',

@@ -7,6 +7,8 @@ export interface DescriptorBudget {
   /** Open segment databases. As many replicas may have their hard state and marker open. */
   readonly databases: number;
   readonly indexFiles: number;
+  /** Worker threads. The first one uses reserved descriptors. */
+  readonly threads: number;
   /** Incoming connections from peers. The same number is reserved for outgoing ones. */
   readonly peerConnections: number;
   /** Outgoing connections of reads, producers and consumers that are forwarded to another node. */
@@ -48,6 +50,9 @@ export const RESERVED_DESCRIPTORS = 112;
 /** LevelDB's lock, manifest and two logs, one file while it opens or flushes, the hard state and the marker. */
 export const DESCRIPTORS_PER_DATABASE = 7;
 
+/** An event loop, and source files while the thread starts. */
+export const DESCRIPTORS_PER_THREAD = 8;
+
 /** A lower limit gets the shares of this one, which the node may be unable to use all at once. */
 export const DESCRIPTOR_LIMIT_MIN = 256;
 
@@ -60,9 +65,10 @@ export function descriptorBudget(limit: number): DescriptorBudget {
     limit,
     databases: share(26 / DESCRIPTORS_PER_DATABASE, DATABASES_MAX),
     indexFiles: share(2, LIMITS.indexOpenFiles),
+    threads: 1 + share(1 / DESCRIPTORS_PER_THREAD, LIMITS.threadsMax - 1),
     peerConnections: share(4, 4 * LIMITS.peerAddresses),
     forwardedConnections: share(4, LIMITS.relayedCalls),
-    webhookConnections: share(5, 2 * LIMITS.webhookRequests),
+    webhookConnections: share(4, 2 * LIMITS.webhookRequests),
     grpcConnections: share(21, LIMITS.connections),
     httpRequests: share(8, LIMITS.httpCalls),
     eventStreams: share(8, LIMITS.httpEventStreams),

@@ -5,6 +5,7 @@ import { HTTP_LIMITS } from './http-limits.js';
 import { INDEX_LIMITS } from './index-limits.js';
 import { PROJECTION_LIMITS } from './projection-limits.js';
 import { SCHEDULE_LIMITS } from './schedule-limits.js';
+import { THREAD_LIMITS } from './thread-limits.js';
 import { TIME_LIMITS } from './time-limits.js';
 import { WEBHOOK_LIMITS } from './webhook-limits.js';
 
@@ -61,13 +62,7 @@ export const LIMITS = {
   /** A batch with more fields, or more bytes of a body, goes through a thread of its own: it would hold up the rest. */
   inlineRequestFields: 8192,
   inlineBodyBytes: 512 * KiB,
-  /** The heap of that thread; what the largest batch takes there is some 200 MiB … */
-  batchThreadBytes: 384 * MiB,
-  /** … what it keeps of it while it waits for the next one … */
-  batchThreadKeptBytes: 32 * MiB,
-  /** … and how long it does so. */
-  batchThreadIdleMs: 5_000,
-  /** Memory beside a message that may change threads with it. */
+  /** An allowance for the framing around a message. */
   messageSlackBytes: 4 * KiB,
   /** An encoded batch on its way in: the client closes a batch that waits at this size. */
   clientBatchBytes: 256 * KiB,
@@ -187,6 +182,8 @@ export const LIMITS = {
   talliedNamespaceBytes: 4 * MiB,
   /** A message ends with the batch, or a group's event, that reaches this: the C library gives back twice that. */
   readResponseBytes: 128 * KiB,
+  /** The approximate size of a plain event in a message, without its texts and data. */
+  readEventOverheadBytes: 64,
   /** A reader gets a larger batch as plain events, in many messages: what it has not read yet stays small so. */
   readWholeBatchBytes: 2 * MiB,
   /** Such messages that a node keeps for tails that select the same, and the events of each. */
@@ -379,6 +376,7 @@ export const LIMITS = {
   ...PROJECTION_LIMITS,
   ...SCHEDULE_LIMITS,
   ...TIME_LIMITS,
+  ...THREAD_LIMITS,
   ...WEBHOOK_LIMITS,
 } as const;
 

@@ -1,8 +1,8 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, present } from '../base/index.js';
 import type { EventLimits } from '../event/index.js';
-import type { LargeRequest } from '../rpc/index.js';
+import type { LargeRequest, LargeRequests } from '../rpc/index.js';
 import { checkBatch } from '../service/index.js';
-import { decodeScanned, inflate, isMalformed, proto, scanMessage, varintOf } from '../wire/index.js';
+import { decodeScanned, inflate, isMalformed, type PackedBody, proto, scanMessage, varintOf } from '../wire/index.js';
 import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 
 /** Requests that carry batches. */
@@ -18,7 +18,43 @@ export interface WorkerLimits {
 export type AnyBatchRequest = (proto.AppendRequest | proto.ProduceRequest | proto.PublishRequest) &
   Pick<BatchRequest, 'taken'>;
 
-export function carriesBatch(path: string): boolean {
+/** A large request, as plain data for a worker thread. */
+export interface BatchTask {
+  readonly request: LargeRequest;
+  readonly limits: WorkerLimits;
+}
+
+export interface BatchResult {
+  /** The request without its events. Absent if the whole call is rejected. */
+  readonly request?: AnyBatchRequest;
+  readonly taken?: PackedBody | undefined;
+  /** An error object would lose its code between threads. */
+  readonly refusal?: Pick<FlotillaError, 'code' | 'message'>;
+}
+
+/** Decodes a server's large batches through `run`, which calls {@link runBatchTask} on some thread. */
+export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Promise<BatchResult>): LargeRequests {
+  const decode = async (large: LargeRequest): Promise<AnyBatchRequest> => {
+    const { request, taken, refusal } = await run({ request: large, limits });
+    const error = refusal && new FlotillaError(refusal.code, refusal.message);
+    if (request === undefined) throw present(error, 'a result without a request has a refusal');
+    return { taken: error ?? taken, ...request };
+  };
+  return { takes: carriesBatch, refused: refusedBatch, decode };
+}
+
+export function runBatchTask(task: BatchTask): BatchResult {
+  try {
+    const { taken, ...request } = decodeBatch(task.request, task.limits);
+    if (taken instanceof FlotillaError) return { request, refusal: { code: taken.code, message: taken.message } };
+    return { request, taken };
+  } catch (error) {
+    if (!(error instanceof FlotillaError)) throw error;
+    return { refusal: { code: error.code, message: error.message } };
+  }
+}
+
+function carriesBatch(path: string): boolean {
   return path === APPEND || path === PRODUCE || path === PUBLISH;
 }
 

@@ -2,7 +2,7 @@ import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
-import { eventToProto, type proto, receiptToProto, refuseSeconds } from '../wire/index.js';
+import { EncodedMessage, eventToProto, type proto, receiptToProto, refuseSeconds } from '../wire/index.js';
 import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
 import type { ProduceHandler } from './multiplex/multiplex-produce-session.js';
 import type { ReadHandlers } from './multiplex/multiplex-session.js';
@@ -25,6 +25,11 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
   };
 }
 
+/** Plain events. A wrapper of the response stream must forward this object unchanged. */
+class EncodedReadResponse extends EncodedMessage implements proto.ReadResponse {
+  readonly content = undefined;
+}
+
 /** Shared by EventService and MultiplexService. */
 export function produceHandler(events: EventUseCases): ProduceHandler {
   return (stream, call) =>
@@ -41,6 +46,7 @@ export function readHandlers(events: EventUseCases): ReadHandlers {
       const sink: ReadSink = {
         send: (part) => stream.send({ content: partToProto(part) }),
         whenOpen: () => stream.whenOpen(),
+        encoded: { format: 'protobuf', send: ({ bytes }) => stream.send(new EncodedReadResponse(bytes)) },
       };
       await events.readInto(caller, readFromProto(request), sink, signal);
     },

@@ -14,8 +14,8 @@ import { scheduleHandlers } from './schedule-handlers.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
 import { webhookHandlers } from './webhook-handlers.js';
 
-export { BatchThread } from './batch-thread.js';
 export { askNodeOver } from './cluster-handlers.js';
+export { largeBatches } from './decode-batch.js';
 export { remoteReportsOver } from './diagnostics-handlers.js';
 
 /** Opens the door for gRPC clients. */

@@ -8,7 +8,7 @@ import {
   NOBODY,
   present,
 } from '../base/index.js';
-import { addClientServices, askNodeOver, BatchThread, remoteReportsOver } from '../grpc/index.js';
+import { addClientServices, askNodeOver, largeBatches, remoteReportsOver } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
 import { Allowance, type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
@@ -17,6 +17,7 @@ import {
   authorize,
   type ClusterView,
   RateLimits,
+  Reading,
   Service,
   type ServiceObserver,
   takeInMember,
@@ -29,6 +30,8 @@ import type { ClusterMember, NodeParts } from './cluster-member.js';
 import { NodeReporter } from './diagnostics/node-reporter.js';
 import type { KnownAccounts } from './known-accounts.js';
 import type { StatusLog } from './status-log.js';
+import { threadPoolOf } from './threads/node-threads.js';
+import type { ThreadPool } from './threads/thread-pool.js';
 import { within } from './within.js';
 
 /** What the doors lead to. */
@@ -54,8 +57,7 @@ export class Doors {
   private readonly config: NodeParts['config'];
   private readonly server: RpcServer;
   private readonly http: HttpServer;
-  /** Decodes large batches before the service sees them. */
-  private readonly batches: BatchThread;
+  private readonly threads: ThreadPool;
 
   constructor(parts: NodeParts, node: Inside, status: StatusLog | undefined) {
     const { config, logging, metrics, directory, security } = parts;
@@ -63,7 +65,8 @@ export class Doors {
     const logger = logging.logger('api');
     const auditLog = new AuditLog(logger, status);
     this.config = config;
-    this.service = serviceOf(parts, node, observerOf(auditLog, status), () => this.budgets());
+    this.threads = threadPoolOf(parts);
+    this.service = serviceOf(parts, node, this.threads, observerOf(auditLog, status), () => this.budgets());
     const protection = security && {
       ...security,
       authenticate: (credentials: Credentials) => node.accounts.authenticate(credentials, security.tokens),
@@ -75,11 +78,11 @@ export class Doors {
     const onDefect = (error: unknown): void => {
       if (error instanceof AssertionFailure) node.fail(error);
     };
-    this.batches = new BatchThread({ event: limits, messageBytesMax: MESSAGE_BYTES_MAX });
+    const batchLimits = { event: limits, messageBytesMax: MESSAGE_BYTES_MAX };
     this.server = new RpcServer({
       ...connectionBudget(metrics),
       clusterId: () => directory.identity.clusterId,
-      largeRequests: this.batches,
+      largeRequests: largeBatches(batchLimits, (task) => this.threads.decode(task)),
       security: protection,
       metered,
       onAnswered: auditLog.answered,
@@ -150,7 +153,7 @@ export class Doors {
 
   async close(graceMs: number): Promise<void> {
     await this.server.close(graceMs);
-    await this.batches.close();
+    await this.threads.close();
     await this.http.close();
   }
 }
@@ -159,7 +162,13 @@ function connectionBudget({ budgetRefusals }: NodeParts['metrics']): ConnectionB
   return { budget: processBudget(), onBudgetExhausted: (budget) => budgetRefusals.inc({ budget }) };
 }
 
-function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver, budgets: Doors['budgets']): Service {
+function serviceOf(
+  parts: NodeParts,
+  node: Inside,
+  threads: ThreadPool,
+  observer: ServiceObserver,
+  budgets: Doors['budgets'],
+): Service {
   const { config, metrics, space, storage, security } = parts;
   const reporter = new NodeReporter(parts, {
     member: () => (node.view().cluster === undefined ? undefined : node.requireMember()),
@@ -180,7 +189,7 @@ function serviceOf(parts: NodeParts, node: Inside, observer: ServiceObserver, bu
     storage,
     askNode: askNodeOver(security?.channel),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(security?.channel) },
-    newAllowance: (amount) => new Allowance(amount),
+    reading: new Reading((amount) => new Allowance(amount), threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {
       connections: processBudget().forwardedConnections,

@@ -40,7 +40,7 @@ export {
 export type * from './produce/produce-messages.js';
 export type { ChannelUseCases, NewChannel } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
-export type { Allowance, NewAllowance } from './read/reading.js';
+export { type Allowance, type NewAllowance, Reading, type ScanThreads } from './read/reading.js';
 export type { Subscribed } from './read/subscriptions.js';
 export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
 export type { Relay } from './routing/relayed-calls.js';

@@ -20,7 +20,7 @@ import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics
 import { Intake } from './produce/intake.js';
 import type { OnBatchFailed } from './produce/produce-session.js';
 import { ChannelUseCases } from './read/channels.js';
-import { type NewAllowance, Reading } from './read/reading.js';
+import type { Reading } from './read/reading.js';
 import type { OnSubscribed } from './read/subscriptions.js';
 import { TraceUseCases } from './read/traces.js';
 import { callsOver } from './routing/calls.js';
@@ -40,7 +40,7 @@ export interface ServiceOptions {
   readonly view: () => ClusterView;
   readonly askNode: AskNode;
   readonly reports: NodeReports;
-  readonly newAllowance: NewAllowance;
+  readonly reading: Reading;
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
   readonly observer?: ServiceObserver;
@@ -81,8 +81,7 @@ export class Service {
   readonly intake: Intake;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, askNode, observer } = options;
-    const reading = new Reading(options.newAllowance);
+    const { streams, limits, metrics, storage, view, askNode, reading, observer } = options;
     this.intake = new Intake({ limits, metrics });
     const calls = callsOver(options.relay, streams);
     this.relayedCalls = calls.relayed;

@@ -5,6 +5,7 @@ import type { LinkState } from '../raft-group/index.js';
 import { deprecatedMetrics } from './compat/deprecated-metrics.js';
 import { EventLoopMonitor } from './event-loop-delay.js';
 import { type Instruments, instrumentsOf } from './instruments.js';
+import { threadMetrics } from './thread-metrics.js';
 
 export const RAFT_ROLES = ['leader', 'follower', 'candidate', 'learner'] as const;
 
@@ -59,6 +60,7 @@ export function createMetrics() {
     ...peerMetrics(instruments),
     ...budgetMetrics(instruments),
     consumerGroups: consumerGroupMetrics(instruments),
+    threads: threadMetrics(instruments),
     ...processGauges,
     ...deprecatedMetrics(instruments),
     /** Runs `callback` at each scrape, before anything is read: for gauges that mirror a state. */

@@ -39,4 +39,6 @@ export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';
 export * as proto from './protobuf/proto.js';
 export * from './protobuf/scan-message.js';
+export * from './scan/event-formats.js';
+export * from './scan/scan-task.js';
 export * from './text/index.js';

@@ -28,6 +28,7 @@ describe('configuration: defaults', () => {
       peerAddresses: [],
       electionTimeoutMs: 1000,
       heartbeatIntervalMs: 100,
+      threads: undefined,
       watchdogTimeoutMs: 10_000,
       replaceAfterMs: 600_000,
       dataDirectory: resolve('.flotilla'),

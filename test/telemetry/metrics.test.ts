@@ -123,6 +123,7 @@ describe('metrics', () => {
         'role',
         'state',
         'stream',
+        'task',
         'type',
       ]);
     }));

@@ -9,7 +9,7 @@ type ReadStream = ResponseStream<proto.ReadResponse>;
 export function withLegacyBatches(stream: ReadStream): ReadStream {
   return {
     whenOpen: () => stream.whenOpen(),
-    send: ({ content }) => stream.send({ content: legacyContent(content) }),
+    send: (response) => stream.send(response.content ? { content: legacyContent(response.content) } : response),
   };
 }
 

@@ -31,9 +31,16 @@ export async function tailAcrossGaps(
     else if (part.kind === 'events' && rest.limit) rest.limit -= part.events.length;
     return sink.send(part);
   };
+  const encoded: ReadSink['encoded'] = sink.encoded && {
+    format: sink.encoded.format,
+    send: (chunk) => {
+      if (rest.limit) rest.limit -= chunk.count;
+      return sink.encoded?.send(chunk);
+    },
+  };
   for (;;) {
     try {
-      return await events.readInto(caller, { ...rest }, { ...sink, send }, signal);
+      return await events.readInto(caller, { ...rest }, { ...sink, send, encoded }, signal);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED' || !hasPosition) throw error;
       // A forwarded read returns only the code and the message. In every release, that ends with the first id.

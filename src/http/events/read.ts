@@ -2,15 +2,9 @@ import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 import type { Heard } from '../../stream/index.js';
-import {
-  cloudEventSource,
-  cloudEventToJson,
-  eventToJson,
-  nonDurableToJson,
-  parsePointInTime,
-} from '../../wire/index.js';
+import { eventsToText, nonDurableToJson, parsePointInTime } from '../../wire/index.js';
 import type { QueryOf } from '../openapi/schema.js';
-import { type Answer, JsonList, type Request, type Send } from '../routes/route.js';
+import { type Answer, JsonList, prefixed, type Request, type Send } from '../routes/route.js';
 import { preferred } from '../server/headers.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
 import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
@@ -89,14 +83,11 @@ export function read(events: EventUseCases, request: Request, query: ReadQuery):
     };
   const sinkOf = (send: Send): ReadSink => ({
     whenOpen: send.whenOpen,
-    send: (part) => (part.kind === 'events' ? send(part.events.map(lineOf).join('')) : undefined),
+    send: (part) => (part.kind === 'events' ? send(eventsToText('ndjson', part.events)) : undefined),
+    encoded: { format: 'ndjson', send: ({ bytes }) => send(bytes) },
   });
   const body = (send: Send): Promise<void> => events.readInto(caller, terms, sinkOf(send), signal);
   return { status: 200, contentType: NDJSON_TYPE, body };
-}
-
-function lineOf(event: Event): string {
-  return `${JSON.stringify(eventToJson(event))}\n`;
 }
 
 export function readOf({ stream = '' }: Request['names'], query: ReadQuery): ReadRequest {
@@ -139,7 +130,7 @@ async function sendPage(
 ): Promise<void> {
   const list = new JsonList('events', send);
   let count = 0;
-  let lastId = '';
+  let lastId: EventId | undefined;
   let incarnation = '';
   let endId: EventId | undefined;
   const sink: ReadSink = {
@@ -147,17 +138,28 @@ async function sendPage(
     send: (part) => {
       if (part.kind === 'started') ({ incarnation, endId } = part);
       if (part.kind !== 'events') return undefined;
-      const page = part.events.slice(0, Math.max(0, terms.limit - count)).map(eventToJson);
+      const page = part.events.slice(0, Math.max(0, terms.limit - count));
       count += part.events.length;
       lastId = page.at(-1)?.id ?? lastId;
-      return list.add(page);
+      return list.addEncoded(eventsToText('json', page));
     },
+    // Events after the page are only counted.
+    encoded: total
+      ? undefined
+      : {
+          format: 'json',
+          send: (chunk) => {
+            count += chunk.count;
+            lastId = chunk.lastId;
+            return list.addEncoded(chunk.bytes);
+          },
+        },
   };
   await events.readInto(caller, total ? { ...terms, limit: 0 } : terms, sink, signal);
   const next = new URLSearchParams(query);
   next.delete('last');
   next.delete('total');
-  next.set(terms.backwards === true ? 'endBefore' : 'startAfter', lastId);
+  next.set(terms.backwards === true ? 'endBefore' : 'startAfter', lastId ? formatEventId(lastId) : '');
   // All pages of a `latest` read show the state at the same point.
   if (terms.latest === true && endId !== undefined) next.set('endAt', terms.endAt || formatEventId(endId));
   else if (terms.backwards === true) next.delete('endAt');
@@ -176,17 +178,21 @@ async function sendCloudEvents(
   terms: ReadRequest,
   send: Send,
 ): Promise<void> {
-  let source = '';
+  let incarnation = '';
   let before = '[';
+  const add = (elements: string | Uint8Array): ReturnType<Send> => {
+    const piece = prefixed(before, elements);
+    before = ',\n';
+    return send(piece);
+  };
   const sink: ReadSink = {
     whenOpen: send.whenOpen,
     send: (part) => {
-      if (part.kind === 'started') source = cloudEventSource(part.incarnation);
+      if (part.kind === 'started') ({ incarnation } = part);
       if (part.kind !== 'events' || part.events.length === 0) return undefined;
-      const text = before + part.events.map((event) => cloudEventToJson(eventToJson(event), source)).join(',\n');
-      before = ',\n';
-      return send(text);
+      return add(eventsToText('cloud-events', part.events, incarnation));
     },
+    encoded: { format: 'cloud-events', send: ({ bytes }) => add(bytes) },
   };
   await events.readInto(caller, terms, sink, signal);
   await send(before === '[' ? '[]\n' : ']\n');
@@ -210,6 +216,7 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   };
   const sinkOf = (send: Send): TailSink => ({
     onGap: query.onGap === 'continue' ? (gap) => reportGap(send, gap) : undefined,
+    encoded: { format: 'sse', send: ({ bytes }) => send(bytes) },
     whenOpen: send.whenOpen,
     send: (part) => {
       switch (part.kind) {
@@ -247,13 +254,9 @@ function resumed(begin: ReadRequest, position: string): ReadRequest {
   return { ...begin, startAfter: id === NO_EVENT ? '' : id, last: 0, fromNow: false, latest };
 }
 
-function messageOfEvent(event: Event): string {
-  return `id: ${formatEventId(event.id)}\ndata: ${lineOf(event)}\n`;
-}
-
 /** The mark is a separate message without data, so that the event keeps its plain id. */
 function messageOfState(event: Event): string {
-  return `${messageOfEvent(event)}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
+  return `${eventsToText('sse', [event])}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
 }
 
 /** A comment. */
@@ -263,7 +266,7 @@ const BEAT = ':\n\n';
 const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
 
 function messagesOf(events: readonly Event[]): Uint8Array {
-  const messages = MESSAGES.get(events) ?? Buffer.from(events.map(messageOfEvent).join(''));
+  const messages = MESSAGES.get(events) ?? Buffer.from(eventsToText('sse', events));
   MESSAGES.set(events, messages);
   return messages;
 }

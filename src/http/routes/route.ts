@@ -118,10 +118,15 @@ export class JsonList {
   }
 
   add(items: readonly unknown[]): ReturnType<Send> {
+    return this.addEncoded(items.map((item) => JSON.stringify(item)).join(',\n'));
+  }
+
+  /** Adds JSON values that are separated by commas. */
+  addEncoded(items: string | Uint8Array): ReturnType<Send> {
     if (items.length === 0) return undefined;
-    const text = this.before + items.map((item) => JSON.stringify(item)).join(',\n');
+    const piece = prefixed(this.before, items);
     this.before = ',\n';
-    return this.send(text);
+    return this.send(piece);
   }
 
   end(rest: Readonly<Record<string, unknown>>): ReturnType<Send> {
@@ -129,6 +134,10 @@ export class JsonList {
     const last = JSON.stringify(rest).slice(1);
     return this.send(`${begin}]${last === '}' ? '' : ','}${last}\n`);
   }
+}
+
+export function prefixed(prefix: string, piece: string | Uint8Array): string | Uint8Array {
+  return typeof piece === 'string' ? prefix + piece : Buffer.concat([Buffer.from(prefix), piece]);
 }
 
 interface Place {

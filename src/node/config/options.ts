@@ -116,6 +116,12 @@ export const SERVER_OPTIONS = {
     summary: 'time between leader heartbeats',
     default: '100ms',
   },
+  threads: {
+    argument: 'N',
+    group: 'Cluster',
+    summary: 'worker threads for scans, encoding and large batches; 0 to disable',
+    defaultInWords: 'one per core, up to 8',
+  },
   'watchdog-timeout': {
     argument: 'DURATION',
     group: 'Cluster',

@@ -42,6 +42,8 @@ export interface ServerConfig {
   readonly electionTimeoutMs: number;
   /** At most half of the election time-out. */
   readonly heartbeatIntervalMs: number;
+  /** The maximum number of worker threads for reads and large batches, or 0. Default: one per core, up to 8. */
+  readonly threads?: number | undefined;
   /** Abort the process if the main thread hangs for this duration. Undefined disables the watchdog. */
   readonly watchdogTimeoutMs: number | undefined;
   /** Move a member's replicas after it has been unreachable for this duration. Undefined disables this. */

@@ -2,7 +2,7 @@ import { counter, LIMITS } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import { inTurns, type LastBatch, notOvertaken, type Stream } from '../../stream/index.js';
 import { removed } from './read-position.js';
-import type { ReadRange } from './read-range.js';
+import type { ReadRange } from './read-request.js';
 import type { Reader } from './reading.js';
 
 /** The counters between `afterCounter` and `beforeCounter`, exclusive. */

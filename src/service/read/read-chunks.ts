@@ -1,14 +1,20 @@
 import { LIMITS } from '../../base/index.js';
 import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
 import { inTurns, type Turns } from '../../stream/index.js';
-import { eventsIn, openingStoredBatch, packGathered, positionsOf, type Selection } from '../../wire/index.js';
+import {
+  type EncodedEvents,
+  eventsIn,
+  GatheredEvents,
+  openingStoredBatch,
+  packGathered,
+  positionsOf,
+  type ScanTask,
+  type Selection,
+} from '../../wire/index.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 
 /** So many events are decoded between two looks at the time. */
 const EVENTS_AT_ONCE = 16;
-
-/** What a plain event takes in a message beside its texts and data, about: its id most of all. */
-const EVENT_OVERHEAD_BYTES = 64;
 
 /** The reader takes nothing now: the sender gives up its records, awaits `taken`, and goes on behind `lastCounter`. */
 export class ReaderStalled {
@@ -31,7 +37,8 @@ export class ReadChunks {
   private readonly sink: ReadSink;
   private readonly turns: Turns;
   private readonly onSent: (events: number, bytes: number) => void;
-  private remaining: number;
+  /** The number of events until the read's limit. */
+  remaining: number;
   private collected = nothing();
   /** That of the event that was added last; undefined before the first. */
   lastCounter: number | undefined;
@@ -52,6 +59,31 @@ export class ReadChunks {
 
   get isEmpty(): boolean {
     return this.collected.count === 0;
+  }
+
+  /** The format in which {@link addEncoded} expects events. */
+  get format(): ScanTask['format'] {
+    return this.takesGathered ? 'gathered' : (this.sink.encoded?.format ?? 'gathered');
+  }
+
+  private get takesGathered(): boolean {
+    return this.plan.packed && !this.plan.backwards;
+  }
+
+  /** Sends a chunk from a worker thread as one message. */
+  async addEncoded(chunk: EncodedEvents): Promise<void> {
+    await this.deliver();
+    this.collected.encoded = chunk;
+    this.added(chunk.count, chunk.eventBytes, chunk.lastId.counter);
+    await this.deliver();
+  }
+
+  private sendEncoded(chunk: EncodedEvents): Promise<void> | undefined {
+    const { sink } = this;
+    if (this.takesGathered) return sink.send({ kind: 'gathered', gathered: [chunk.bytes] });
+    if (sink.encoded !== undefined) return sink.encoded.send(chunk);
+    const events = GatheredEvents.open(chunk.bytes).toEvents();
+    return sink.send({ kind: 'events', events: this.plan.backwards ? events.reverse() : events });
   }
 
   /** Adds what was selected of a batch. A promise where the reader's pace must be waited for. */
@@ -79,7 +111,7 @@ export class ReadChunks {
       if (this.isDone) return;
       this.collected.events.push(event);
       this.collected.mayPack = mayPack;
-      this.added(1, sizeOf(event), event.id.counter, EVENT_OVERHEAD_BYTES);
+      this.added(1, sizeOf(event), event.id.counter, LIMITS.readEventOverheadBytes);
       if (this.isFull) await this.deliver();
       if (++taken % EVENTS_AT_ONCE === 0 && this.turns.isDue) await this.turns.next();
     }
@@ -107,12 +139,13 @@ export class ReadChunks {
 
   /** Sends what has been collected; a promise where the reader's pace must be waited for. */
   flush(): Promise<void> | undefined {
-    const { batches, mayPack, events, bytes, count } = this.collected;
+    const { batches, encoded, mayPack, events, bytes, count } = this.collected;
     if (count === 0) return undefined;
     this.collected = nothing();
     this.sentCounter = this.lastCounter;
     this.onSent(count, bytes);
     // A part has one kind of content.
+    if (encoded !== undefined) return this.sendEncoded(encoded);
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
     if (mayPack && this.canPack(events)) return this.sink.send({ kind: 'gathered', gathered: [packGathered(events)] });
     return this.sink.send({ kind: 'events', events });
@@ -120,7 +153,7 @@ export class ReadChunks {
 
   private canPack(events: readonly Event[]): boolean {
     const distance = (events.at(-1)?.id.counter ?? 0) - (events[0]?.id.counter ?? 0);
-    return this.plan.packed && !this.plan.backwards && distance < 2 ** 32;
+    return this.takesGathered && distance < 2 ** 32;
   }
 
   /** Sends this very array, while nothing has been collected; like {@link flush}. */
@@ -162,13 +195,14 @@ export class ReadChunks {
 /** What waits to be sent: `bytes` of data, which take `messageBytes` in a message. */
 function nothing(): {
   readonly batches: Uint8Array[];
+  encoded: EncodedEvents | undefined;
   mayPack: boolean;
   readonly events: Event[];
   bytes: number;
   messageBytes: number;
   count: number;
 } {
-  return { batches: [], mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
+  return { batches: [], encoded: undefined, mayPack: false, events: [], bytes: 0, messageBytes: 0, count: 0 };
 }
 
 async function whileNotStalled(taken: Promise<void>): Promise<void> {

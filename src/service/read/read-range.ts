@@ -3,30 +3,16 @@ import type { Event, StoredBatch } from '../../event/index.js';
 import { inTurns, type LogMatches, type Search, type Stream, selected } from '../../stream/index.js';
 import {
   batchesOf,
-  type Filter,
+  type EncodedEvents,
   type LogRecord,
   positionsOf,
   type Selection,
   selectingEvents,
 } from '../../wire/index.js';
 import { endPosition, firstPosition, lastCounterAt, startPosition } from './read-position.js';
-import type { ReadPlan } from './read-request.js';
+import type { ReadPlan, ReadRange } from './read-request.js';
 import type { Reader } from './reading.js';
-
-/** Which events a read is about: those between its bounds that a filter selects. */
-export interface ReadRange {
-  readonly filter: Filter;
-  /** The record to begin with. */
-  readonly first: LogIndex;
-  /** The last record; a tail goes on behind it. */
-  readonly last: LogIndex;
-  /** Only events with a counter between these. */
-  readonly afterCounter: number;
-  readonly beforeCounter: number;
-  /** Whether a record comes late enough, and whether too late, by log time. */
-  readonly isSince: TimeBound;
-  readonly isBehind: TimeBound;
-}
+import { ThreadedScan } from './threaded-scan.js';
 
 /**
  * Finds where a read begins and ends, of what is committed up to `end`. Bounds that are events must be events of this
@@ -56,7 +42,7 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
     return { ...range, first: logIndex(Math.max(range.first, end + 1)), afterCounter };
   }
   if (plan.last === Number.POSITIVE_INFINITY || plan.latest !== undefined) return range;
-  return await reader.step(() => lastOf(stream, range, plan.last, reader));
+  return await reader.step(() => lastOf(stream, range, plan, reader));
 }
 
 /**
@@ -82,15 +68,25 @@ export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection>
   return selectingEvents(batch, range.filter, range.afterCounter, range.beforeCounter);
 }
 
-/** Narrows a range to its last `count` events. */
-async function lastOf(stream: Stream, range: ReadRange, count: number, reader: Reader): Promise<ReadRange> {
-  const search = stream.search(range.filter.namespaces, { backwards: true, limit: count, turns: reader });
-  for (let missing = count, { last } = range; ; ) {
+/** Narrows a range to its last `plan.last` events. */
+async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
+  const search = stream.search(range.filter.namespaces, { backwards: true, limit: plan.last, turns: reader });
+  let missing = plan.last;
+  let first: number | undefined;
+  const onChunk = ({ count, lastId }: EncodedEvents): undefined => {
+    missing -= count;
+    if (missing === 0) first = lastId.counter;
+  };
+  const threaded = plan.hasWhere
+    ? new ThreadedScan(plan, reader, { backwards: true, format: 'gathered', incarnation: '', onChunk })
+    : undefined;
+  for (let { last } = range; ; ) {
     reader.requireThere();
     const found = await stepBack(stream, search, range.first, last);
     if (found === undefined) return range;
-    const counters = await inTurns(reader, countersIn(range, found));
-    const first = counters.at(-missing);
+    const rest = threaded?.accepts(range, found, missing) ? await threaded.run(range, found, missing) : range;
+    const counters = rest === undefined ? [] : await inTurns(reader, countersIn(rest, found));
+    first ??= counters.at(-missing);
     if (first !== undefined)
       return { ...range, first: found.through, afterCounter: Math.max(first, stream.first.firstCounter) - 1 };
     missing -= counters.length;

@@ -1,10 +1,18 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
 import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Heard, Stream } from '../../stream/index.js';
-import { compileFilter, type Filter, type FilterTerms, LATEST_TIMESTAMP_MS } from '../../wire/index.js';
+import {
+  compileFilter,
+  type EncodedEvents,
+  type EventFormat,
+  type Filter,
+  type FilterTerms,
+  filterKeyOf,
+  LATEST_TIMESTAMP_MS,
+} from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
 import { requireIncarnation } from '../streams/streams.js';
 import type { EventBound } from './read-position.js';
@@ -67,10 +75,26 @@ export interface ReadPlan
   readonly filter: Filter;
   /** Equal only for filters that select the same. */
   readonly filterKey: string;
+  readonly hasWhere: boolean;
   readonly start: EventBound | undefined;
   readonly end: EventBound | undefined;
   readonly sinceMs: number;
   readonly untilMs: number;
+}
+
+/** Which events a read is about: those between its bounds that a filter selects. */
+export interface ReadRange {
+  readonly filter: Filter;
+  /** The record to begin with. */
+  readonly first: LogIndex;
+  /** The last record; a tail goes on behind it. */
+  readonly last: LogIndex;
+  /** Only events with a counter between these. */
+  readonly afterCounter: number;
+  readonly beforeCounter: number;
+  /** Whether a record comes late enough, and whether too late, by log time. */
+  readonly isSince: TimeBound;
+  readonly isBehind: TimeBound;
 }
 
 /** The filter, of which a reader that may not see all namespaces gets only what is among its own. */
@@ -78,10 +102,10 @@ export function filterFor(
   terms: FilterTerms,
   scope: Scope | undefined,
   compile = compileFilter,
-): Pick<ReadPlan, 'filter' | 'filterKey'> {
+): Pick<ReadPlan, 'filter' | 'filterKey' | 'hasWhere'> {
   const whole = compile(terms);
   const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
-  return { filter, filterKey: JSON.stringify([terms, scope?.globs]) };
+  return { filter, filterKey: filterKeyOf(terms, scope?.globs), hasWhere: Boolean(terms.where?.length) };
 }
 
 /** Checks a request in full before anything is read. `scope`: the namespaces that the reader may see, if not all. */
@@ -96,6 +120,7 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
   return {
     filter: selection.filter,
     filterKey: selection.filterKey,
+    hasWhere: selection.hasWhere,
     latest,
     start: boundOf(request.startAfter, false, 'start_after') ?? boundOf(request.startAt, true, 'start_at'),
     end: (latest ? undefined : before) ?? boundOf(request.endAt, true, 'end_at'),
@@ -204,6 +229,13 @@ export interface Sink<Part> {
   send(part: Part): Promise<void> | undefined;
   /** A promise where nothing can leave for now: whatever is sent even so waits, and what it consists of with it. */
   whenOpen?(): Promise<void> | undefined;
+  /** If present, a read may deliver events here, encoded by a worker thread, in place of an `events` part. */
+  readonly encoded?: EncodedSink | undefined;
+}
+
+export interface EncodedSink {
+  readonly format: EventFormat;
+  send(events: EncodedEvents): Promise<void> | undefined;
 }
 
 export type ReadSink = Sink<ReadPart>;

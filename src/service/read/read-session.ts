@@ -15,10 +15,11 @@ import {
   lastCounterAt,
   removed,
 } from './read-position.js';
-import { batchesIn, eventsIn, type ReadRange, resolveRange, selecting, stepBack } from './read-range.js';
-import type { ReadPlan, ReadSink } from './read-request.js';
+import { batchesIn, eventsIn, resolveRange, selecting, stepBack } from './read-range.js';
+import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
 import type { Reader } from './reading.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
+import { ThreadedScan } from './threaded-scan.js';
 
 /** Sends what a plan asks for, at the reader's pace; each reader has a cursor of its own. */
 export class ReadSession {
@@ -29,6 +30,8 @@ export class ReadSession {
   private readonly tails: SharedTails;
   private readonly chunks: ReadChunks;
   private readonly matching: Search;
+  /** Undefined if the read neither evaluates `where` nor encodes plain events. */
+  private readonly threaded: ThreadedScan | undefined;
   /** The record of the first event that was not sent. */
   private at = logIndex(0);
   /** The counter of the last checkpoint that was sent. */
@@ -56,6 +59,13 @@ export class ReadSession {
       turns: reader,
     });
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
+    if (!plan.hasWhere && (plan.packed || sink.encoded === undefined)) return;
+    this.threaded = new ThreadedScan(plan, reader, {
+      backwards: plan.backwards,
+      format: this.chunks.format,
+      incarnation: stream.group.incarnation,
+      onChunk: (chunk) => this.chunks.addEncoded(chunk),
+    });
   }
 
   async run(access?: SnapshotAccess): Promise<void> {
@@ -285,7 +295,13 @@ export class ReadSession {
       await sink.send({ kind: 'non-durable', ...heard });
   }
 
-  private async sendMatches(range: ReadRange, found: LogMatches): Promise<void> {
+  private sendMatches(range: ReadRange, found: LogMatches): Promise<void> {
+    const { remaining } = this.chunks;
+    if (!this.threaded?.accepts(range, found, remaining)) return this.sendInline(range, found);
+    return this.threaded.run(range, found, remaining).then((rest) => rest && this.sendInline(rest, found));
+  }
+
+  private async sendInline(range: ReadRange, found: LogMatches): Promise<void> {
     const { backwards } = this.plan;
     if (found.kind === 'events') {
       this.reader.hold(found.bytes);

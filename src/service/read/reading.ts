@@ -1,5 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { ReadTurns, type Turns } from '../../stream/index.js';
+import type { ScanResult, ScanTask } from '../../wire/index.js';
 
 const clock = {
   nowMs: () => performance.now(),
@@ -21,6 +22,14 @@ export interface Allowance {
 /** `refusal`: what those are told that waited in vain. */
 export type NewAllowance = (options: { readonly amount: number; readonly refusal: string }) => Allowance;
 
+/** Worker threads that filter and encode events. */
+export interface ScanThreads {
+  /** Whether a scan would be accepted now. Repeated requests start the threads. */
+  requestScan(): boolean;
+  /** Takes over the task's input. Resolves with undefined if the caller must do the work itself. */
+  scan(task: ScanTask): Promise<ScanResult | undefined>;
+}
+
 /** What all readers of a node share: its time, and the memory for what they go through. */
 export class Reading {
   readonly turns = new ReadTurns(clock);
@@ -28,9 +37,11 @@ export class Reading {
   readonly records: Allowance;
   /** Lists of namespaces and traces that are being made. */
   readonly lists: Allowance;
+  readonly threads: ScanThreads | undefined;
   private open = 0;
 
-  constructor(newAllowance: NewAllowance) {
+  constructor(newAllowance: NewAllowance, threads?: ScanThreads) {
+    this.threads = threads;
     this.records = newAllowance({
       amount: LIMITS.readRecordsBytes,
       refusal: 'this node has reached its memory limit for reads; try again or use another node',
@@ -80,6 +91,10 @@ export class Reader implements Turns {
   constructor(reading: Reading, signal: AbortSignal) {
     this.reading = reading;
     this.signal = signal;
+  }
+
+  get threads(): ScanThreads | undefined {
+    return this.reading.threads;
   }
 
   get isDue(): boolean {

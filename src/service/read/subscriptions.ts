@@ -29,7 +29,7 @@ export function tellingOfTails(
       return sink.send(part);
     };
     try {
-      await read(caller, request, { send, whenOpen: () => sink.whenOpen?.() }, signal);
+      await read(caller, request, { send, whenOpen: () => sink.whenOpen?.(), encoded: sink.encoded }, signal);
     } finally {
       onEnd();
     }

@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
-import { compileNamespaces, type NamespaceFilter, type NamespaceTerms } from '../../event/index.js';
+import { compileNamespaces, type NamespaceFilter, type NamespaceTerms, narrowed } from '../../event/index.js';
 import { compileCondition, type EventCondition } from './event-condition.js';
 import { parseStoredTerm, parseTerm } from './where-term.js';
 
@@ -25,6 +25,18 @@ export function compileFilter(terms: FilterTerms): Filter {
 /** Compiles the filter of a channel, consumer group or webhook, which an earlier release may have stored. */
 export function compileStoredFilter(terms: FilterTerms): Filter {
   return compile(terms, parseStoredTerm);
+}
+
+/** Identifies a filter together with the globs of the namespaces that its reader may see, if not all. */
+export function filterKeyOf(terms: FilterTerms, scope: readonly string[] | undefined): string {
+  return JSON.stringify([terms, scope]);
+}
+
+/** Compiles a validated filter again, on another thread. */
+export function filterOfKey(key: string): Filter {
+  const [terms, globs]: [FilterTerms, string[] | null] = JSON.parse(key);
+  const { namespaces, condition } = compileStoredFilter(terms);
+  return { namespaces: globs === null ? namespaces : narrowed(namespaces, compileNamespaces({ globs })), condition };
 }
 
 function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {

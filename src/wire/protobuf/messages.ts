@@ -8,11 +8,21 @@ const KEPT_BYTES = 512 * 1024;
 
 let kept: BinaryWriter | undefined;
 
+/** Stands in for a message that a worker thread has already encoded. */
+export class EncodedMessage {
+  readonly bytes: Buffer;
+
+  constructor({ buffer, byteOffset, byteLength }: Uint8Array) {
+    this.bytes = Buffer.from(buffer, byteOffset, byteLength);
+  }
+}
+
 /**
  * The bytes of a message, in memory of their own. One writer serves all messages: a new one grows by doubling, and what
  * it outgrows is as much as the message again, and more, for V8 to collect.
  */
 export function encodeMessage<T>(type: { encode(message: T, writer: BinaryWriter): BinaryWriter }, message: T): Buffer {
+  if (message instanceof EncodedMessage) return message.bytes;
   const writer = kept ?? new BinaryWriter();
   // One that failed halfway is of no more use.
   kept = undefined;

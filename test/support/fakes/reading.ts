@@ -1,7 +1,7 @@
 import { Allowance } from '../../../src/rpc/index.js';
-import { Reading } from '../../../src/service/read/reading.js';
+import { Reading, type ScanThreads } from '../../../src/service/read/reading.js';
 
 /** What the readers of a node share, as a node makes it. */
-export function newReading(): Reading {
-  return new Reading((options) => new Allowance(options));
+export function newReading(threads?: ScanThreads): Reading {
+  return new Reading((options) => new Allowance(options), threads);
 }

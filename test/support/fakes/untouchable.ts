@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../src/base/index.js';
-import { Service, type ServiceOptions } from '../../../src/service/index.js';
+import { Reading, Service, type ServiceOptions } from '../../../src/service/index.js';
 
 /** What is touched before the caller is known to be allowed fails the test. */
 function untouchable<Type extends object>(name: string): Type {
@@ -23,7 +23,7 @@ export function isUntouchable(value: unknown): boolean {
 
 /** A service that can do nothing but refuse. */
 export function serviceOfNobody(): Service {
-  const options: Omit<ServiceOptions, 'newAllowance'> = {
+  const options: Omit<ServiceOptions, 'reading'> = {
     streams: untouchable('streams'),
     limits: { eventDataBytes: LIMITS.eventDataBytes },
     metrics: untouchable('metrics'),
@@ -35,5 +35,5 @@ export function serviceOfNobody(): Service {
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
   };
-  return new Service({ ...options, newAllowance: () => untouchable('allowance') });
+  return new Service({ ...options, reading: new Reading(() => untouchable('allowance')) });
 }

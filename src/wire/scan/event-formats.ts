@@ -1,0 +1,37 @@
+import { type Event, formatEventId } from '../../event/index.js';
+import { cloudEventSource, cloudEventToJson } from '../json/cloud-events.js';
+import { eventToJson } from '../json/event-json.js';
+import { eventToProto } from '../protobuf/event-mapping.js';
+import { encodeMessage } from '../protobuf/messages.js';
+import { ReadResponse } from '../protobuf/proto.js';
+
+/** `json` and `cloud-events` are the elements of an array, without its brackets. */
+export type TextFormat = 'json' | 'ndjson' | 'sse' | 'cloud-events';
+
+/** The forms in which transports send plain events. `protobuf` is a whole ReadResponse. */
+export type EventFormat = TextFormat | 'protobuf';
+
+/** Only CloudEvents need the stream's incarnation. */
+export function eventsToText(format: TextFormat, events: readonly Event[], incarnation = ''): string {
+  switch (format) {
+    case 'json':
+      return events.map(jsonOf).join(',\n');
+    case 'ndjson':
+      return events.map((event) => `${jsonOf(event)}\n`).join('');
+    case 'sse':
+      return events.map((event) => `id: ${formatEventId(event.id)}\ndata: ${jsonOf(event)}\n\n`).join('');
+    case 'cloud-events': {
+      const source = cloudEventSource(incarnation);
+      return events.map((event) => cloudEventToJson(eventToJson(event), source)).join(',\n');
+    }
+  }
+}
+
+export function encodeEvents(format: EventFormat, events: readonly Event[], incarnation: string): Uint8Array {
+  if (format !== 'protobuf') return Buffer.from(eventsToText(format, events, incarnation));
+  return encodeMessage(ReadResponse, { content: { $case: 'events', value: { events: events.map(eventToProto) } } });
+}
+
+function jsonOf(event: Event): string {
+  return JSON.stringify(eventToJson(event));
+}
