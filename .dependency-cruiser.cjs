@@ -5,6 +5,7 @@
  */
 const FLOORS = [
   'cli',
+  'src/testing',
   'src/node',
   'src/load-test',
   'src/offline',

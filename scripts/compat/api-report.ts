@@ -27,7 +27,12 @@ export const INTERNAL = 'internal';
 /** The key that marks an instance of a class. */
 export const CLASS = '(class)';
 
-const ENTRIES = { 'flotilla/client': 'client', 'flotilla/offline': 'offline', flotilla: 'node' };
+const ENTRIES = {
+  'flotilla/client': 'client',
+  'flotilla/offline': 'offline',
+  'flotilla/testing': 'testing',
+  flotilla: 'node',
+};
 const PUBLIC_CLASSES = /\/dist\/src\/(client\/|service\/|base\/errors)/;
 const { TypeFlags, SymbolFlags, SignatureKind } = ts;
 

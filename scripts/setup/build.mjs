@@ -58,6 +58,8 @@ export async function build(root, children) {
   );
   if (code !== 0) throw new Error('the build failed; the compiler says why above');
   await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
+  shareClient(made);
+  await bundleNode(root, made);
   writeFileSync(join(made, '.built-from'), builtFrom);
   const old = join(root, '.setup', 'dist-before');
   rmSync(old, { recursive: true, force: true });
@@ -165,6 +167,42 @@ async function bundleClient(root, made) {
     logLevel: 'warning',
     // Of the server's modules, which are looked at and left out.
     logOverride: { 'empty-import-meta': 'silent' },
+  });
+}
+
+/** Makes an embedded store return the classes and types of `flotilla/client` instead of a second copy. */
+function shareClient(made) {
+  for (const extension of ['js', 'd.ts']) {
+    const path = join(made, `src/node/embedded/client-entry.${extension}`);
+    writeFileSync(path, readFileSync(path, 'utf8').replaceAll('../../client/index.js', '../../../client.cjs'));
+  }
+}
+
+/** The node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by default. */
+async function bundleNode(root, made) {
+  const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
+  const types = readFileSync(join(made, 'src/testing/index.d.ts'), 'utf8');
+  writeFileSync(join(made, 'testing.d.cts'), types.replaceAll('../client/index.js', './client.cjs'));
+  writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
+  const [node, kit] = ['./src/node/index.js', './src/testing/index.js'].map((path) => `export * from '${path}';\n`);
+  writeFileSync(join(made, 'node.d.cts'), node);
+  await bundle({
+    stdin: { contents: node + kit, resolveDir: made },
+    outfile: join(made, 'node.cjs'),
+    absWorkingDir: root,
+    bundle: true,
+    packages: 'external',
+    external: [join(made, 'client.cjs')],
+    supported: { 'dynamic-import': false },
+    // Worker threads are found relative to the module, and their files are in bin.
+    define: { 'import.meta.url': 'moduleUrl' },
+    banner: {
+      js: "'use strict';\nconst moduleUrl = require('node:url').pathToFileURL(__dirname + '/bin/main.js').href;",
+    },
+    format: 'cjs',
+    platform: 'node',
+    target: 'node20.19',
+    logLevel: 'warning',
   });
 }
 

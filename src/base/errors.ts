@@ -145,6 +145,10 @@ export const ERRORS = {
     meaning: 'The cluster is still forming, or the node is catching up. The request had no effect.',
   },
   UNREACHABLE: { ...UNAVAILABLE, exit: 3, meaning: 'Client only: no node was reachable. Nothing was sent.' },
+  STORE_CLOSED: {
+    ...FAILED_PRECONDITION,
+    meaning: 'Client only: the embedded store or test cluster has stopped. Nothing was sent.',
+  },
   OUTCOME_UNKNOWN: {
     ...UNKNOWN,
     grpc: 'UNKNOWN',
@@ -265,5 +269,10 @@ export function toFlotillaError(error: unknown): FlotillaError {
 
 /** The message of whatever was thrown. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
+}
+
+/** Also recognizes errors from another realm, such as those of Node.js inside Jest. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }

@@ -1,6 +1,6 @@
 import type { Action, Permission, Role } from '../base/index.js';
 import { ACTIONS, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY } from '../rpc/index.js';
+import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
@@ -107,7 +107,8 @@ export function securityOf(options: AccessOptions): ChannelSecurity {
   const { ca, apiKey, token = apiKey, identity } = options;
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function')
     throw invalidArgument('token: must be a string or a function that returns one');
-  if (ca === undefined && token === undefined && identity === undefined) return NO_SECURITY;
+  if (ca === undefined && token === undefined && identity === undefined)
+    return Reflect.get(options, ROUTED_CHANNEL) ?? NO_SECURITY;
   const fixed = typeof token === 'string' ? token : undefined;
   return channelSecurity({ authorities: ca === undefined ? [] : [ca], apiKey: fixed, identity });
 }

@@ -9,7 +9,7 @@ import {
   streamOf,
 } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
-import { type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
+import { Deadlines, type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
 import {
   DEFAULT_GROUP,
   type HostedStream,
@@ -99,10 +99,12 @@ export class Replication {
 
   constructor(options: ReplicationOptions) {
     const { self, storage, clock, onFatal } = options;
+    const { streamClock } = clock;
     this.options = options;
     this.groups = new GroupHost({ ...options, self: self.actor, instance: self.instance });
     this.cluster = new Cluster({ group: this.groups.add(this.hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
-    this.streams = new StreamHost({ ...options, groups: this.groups });
+    const time = streamClock && { clock: streamClock, deadlines: new Deadlines(streamClock, Number.POSITIVE_INFINITY) };
+    this.streams = new StreamHost({ ...options, ...time, groups: this.groups });
     // Streams go on without a leader of the cluster. Only a stream of which a crash has made this node forget waits for
     // the catalogue, which has its first settings.
     const { state } = this.cluster;

@@ -6,23 +6,14 @@ import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../m
 import { VERSION_4 } from '../machine/index.js';
 import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
-import { type HostedGroup, systemClock } from '../raft-group/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
+import type { HostedGroup } from '../raft-group/index.js';
 import { StreamElsewhere } from '../service/index.js';
-import {
-  type LevelStorage,
-  type NodeDirectory,
-  processBudget,
-  type SpaceGuard,
-  setAsideFolders,
-} from '../storage/index.js';
+import { processBudget, setAsideFolders } from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, inTurns, ReadTurns, type Stream } from '../stream/index.js';
-import type { Logging, Metrics } from '../telemetry/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
-import { checkingPackedBody, NodeKey, type VersionRange } from '../wire/index.js';
-import type { ServerConfig } from './config/index.js';
+import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { instancesBefore, KnownCluster, storedState } from './known-cluster.js';
-import type { NodeSecurity } from './node-security.js';
+import type { NodeParts } from './node-parts.js';
 import {
   countedEvents,
   countedTransport,
@@ -41,27 +32,14 @@ export type OnElected = (term: number, stream: string | undefined) => void;
 /** What a node says that is no member any more. */
 export const REMOVED = 'this node was removed from the cluster: stop it; it can rejoin with an empty data directory';
 
-export interface NodeParts {
-  readonly config: ServerConfig;
-  readonly logging: Logging;
-  readonly metrics: Metrics;
-  readonly directory: NodeDirectory;
-  readonly storage: LevelStorage;
-  readonly space: SpaceGuard;
-  /** Undefined where the cluster has no key. */
-  readonly security: NodeSecurity | undefined;
-  /** What this node speaks. Default: `SPOKEN_VERSIONS`; tests make older nodes. */
-  readonly versions?: VersionRange;
-}
-
-export interface ClusterMemberOptions extends Omit<NodeParts, 'versions' | 'security'> {
+export interface ClusterMemberOptions
+  extends Pick<NodeParts, 'config' | 'environment' | 'logging' | 'metrics' | 'channel'> {
+  readonly data: Pick<NodeParts, 'directory' | 'storage' | 'space'>;
   readonly self: Member;
   readonly founded: Founded;
   readonly versions: SpokenVersions;
   /** Goes on telling nodes that start who is in the cluster. */
   readonly formation: Formation;
-  /** Secures the connections that the node dials, where the cluster has a key. */
-  readonly channel: ChannelSecurity | undefined;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -82,7 +60,8 @@ export class ClusterMember {
   private readonly electionListeners: OnElected[] = [];
 
   constructor(options: ClusterMemberOptions) {
-    const { config, logging, metrics, directory, storage, self, founded, versions, formation, onFatal } = options;
+    const { config, logging, metrics, self, founded, versions, formation, onFatal } = options;
+    const { directory, storage } = options.data;
     const { secret, bootCounter, boots } = directory.identity;
     const { clusterId } = founded;
     const { recovered } = storage.group(CLUSTER_GROUP);
@@ -94,7 +73,7 @@ export class ClusterMember {
     const removed = instancesBefore(storage.group(DEFAULT_GROUP).recovered);
     const bootstrap = new ClusterBootstrap({ directory, clusterId, removed, recovered, logger, onFatal });
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
-    const checks = new ReadTurns(systemClock);
+    const checks = new ReadTurns(options.environment.clock);
     const links: PeerLinks = new PeerLinks({
       self,
       clusterId,
@@ -141,7 +120,7 @@ export class ClusterMember {
       missing: () => links.missing(),
       peerAddresses: config.peerAddresses,
       onFound: (node) => links.hearOf(node),
-      clock: systemClock,
+      clock: options.environment.clock,
       logger,
       security: options.channel,
     });
@@ -160,7 +139,7 @@ export class ClusterMember {
   /** The node was migrated from release a8c31cb, and group 0 has yet to elect its first leader. */
   get isMigrating(): boolean {
     const { leader, tail } = this.replication.cluster.group;
-    return this.options.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
+    return this.options.data.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
   }
 
   /** The node is ready once this Raft group has a leader. A quarantined `default` must not hold up other streams. */
@@ -259,7 +238,8 @@ export class ClusterMember {
 
   /** `hasLetGo` asks another member: see `Replication.hasLetGo`. */
   start(hasLetGo: (actor: ActorId, seat: Seat, group?: GroupId) => Promise<boolean>): void {
-    const { storage, logging, metrics, space, config, directory, founded, self } = this.options;
+    const { logging, metrics, config, founded, self } = this.options;
+    const { storage, space, directory } = this.options.data;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
     mirror(this, space, metrics, config.measuredStreams);
@@ -293,9 +273,9 @@ export class ClusterMember {
     this.discovery.start();
     this.setAside = new SetAsideWatch({
       cluster: replication.cluster,
-      folders: () => setAsideFolders(directory.path),
+      folders: () => setAsideFolders(directory.path, directory.disk),
       hasMajority: (entry) => replication.hasMajority(entry, peers),
-      clock: systemClock,
+      clock: this.options.environment.clock,
       logger: logging.logger('storage'),
     });
     this.setAside.start();
@@ -313,7 +293,8 @@ export class ClusterMember {
   /** Links to new members stand as soon as they are known, and those to members that have left for a while longer. */
   private follow(state: ClusterState): void {
     const { known, links } = this;
-    const { versions, formation, directory, founded, self, onFatal } = this.options;
+    const { versions, formation, founded, self, onFatal } = this.options;
+    const { directory } = this.options.data;
     const { keys } = this.bootstrap;
     versions.follow(state.activeVersion);
     if (state.activeVersion >= VERSION_4) directory.noteVersion4().catch(onFatal);
@@ -331,8 +312,8 @@ export class ClusterMember {
 }
 
 /** What the node knew when it was stopped, or was told when the cluster formed. */
-function toldOf({ self, founded, directory }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
-  const { cluster: noted } = directory.known;
+function toldOf({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
+  const { cluster: noted } = data.directory.known;
   const told = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
   return told.members.length === 0 ? { ...told, members: [self] } : told;
 }
@@ -344,7 +325,8 @@ function replicationOver(
   { noOpPayload }: ClusterBootstrap,
   onElected: OnElected,
 ): Replication {
-  const { config, logging, metrics, storage, space, self, versions, onFatal } = options;
+  const { config, logging, metrics, self, versions, onFatal } = options;
+  const { storage, space } = options.data;
   const raftLogger = logging.logger('raft');
   const guard = new AddressGuard(config.webhookNetworks);
   const connections = processBudget().webhookConnections;
@@ -366,7 +348,7 @@ function replicationOver(
     hosted,
     self: { ...self, versions: versions.range },
     transport: countedTransport(metrics, links),
-    clock: systemClock,
+    clock: options.environment.clock,
     // Drawn with each append that a follower takes: randomInt keeps random bytes in stock.
     random: () => randomInt(2 ** 48 - 1) / 2 ** 48,
     activeVersion: versions,

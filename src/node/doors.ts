@@ -26,13 +26,16 @@ import { nodeDisk, processBudget } from '../storage/index.js';
 import type { Stream } from '../stream/index.js';
 import { proto } from '../wire/index.js';
 import { AuditLog } from './audit-log.js';
-import type { ClusterMember, NodeParts } from './cluster-member.js';
+import type { ClusterMember } from './cluster-member.js';
 import { NodeReporter } from './diagnostics/node-reporter.js';
 import type { KnownAccounts } from './known-accounts.js';
+import type { NodeParts } from './node-parts.js';
 import type { StatusLog } from './status-log.js';
 import { threadPoolOf } from './threads/node-threads.js';
 import type { ThreadPool } from './threads/thread-pool.js';
 import { within } from './within.js';
+
+type ServingParts = Omit<NodeParts, 'environment'>;
 
 /** What the doors lead to. */
 export interface Inside {
@@ -59,7 +62,7 @@ export class Doors {
   private readonly http: HttpServer;
   private readonly threads: ThreadPool;
 
-  constructor(parts: NodeParts, node: Inside, status: StatusLog | undefined) {
+  constructor(parts: ServingParts, node: Inside, status: StatusLog | undefined) {
     const { config, logging, metrics, directory, security } = parts;
     const limits = { eventDataBytes: config.eventDataBytes };
     const logger = logging.logger('api');
@@ -124,6 +127,10 @@ export class Doors {
     };
   }
 
+  get local(): RpcServer['local'] {
+    return this.server.local;
+  }
+
   /** Binds the gRPC port; returns it. */
   async listen(): Promise<number> {
     return await this.server.listen(this.config.host, this.config.port);
@@ -163,7 +170,7 @@ function connectionBudget({ budgetRefusals }: NodeParts['metrics']): ConnectionB
 }
 
 function serviceOf(
-  parts: NodeParts,
+  parts: ServingParts,
   node: Inside,
   threads: ThreadPool,
   observer: ServiceObserver,
@@ -187,8 +194,8 @@ function serviceOf(
     metrics,
     space,
     storage,
-    askNode: askNodeOver(security?.channel),
-    reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(security?.channel) },
+    askNode: askNodeOver(parts.channel),
+    reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
     reading: new Reading((amount) => new Allowance(amount), threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {

@@ -7,3 +7,6 @@ export type { ServerConfig } from './compat/server-config.js';
 export { type RunningNode, startNode } from './compat/start-node.js';
 export type { ServerConfig as ResolvedServerConfig } from './config/index.js';
 export * from './config/index.js';
+export type { ConnectOptions } from './embedded/local-clients.js';
+export type { OpenOptions } from './embedded/options.js';
+export { open, type Store } from './embedded/store.js';

@@ -6,7 +6,7 @@ import { STREAM_KIND } from '../machine/stream/index.js';
 import type { Founded } from '../peer/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
-import type { NodeParts } from './cluster-member.js';
+import type { NodeParts } from './node-parts.js';
 
 /**
  * Creates the two Raft groups that every member has, and then records the membership. On later starts, it only replaces

@@ -26,7 +26,7 @@ export class MemberReadiness {
     for (let polls = 0; isServing(); polls++) {
       if (this.obstacles.length === 0) await this.catchUp();
       if (!isServing() || this.reasons.length === 0) return;
-      await sleep(Math.min(POLL_MS + polls / 10, POLL_MS_MAX), undefined, { ref: false });
+      await sleep(Math.min(1 + polls, POLL_MS + polls / 10, POLL_MS_MAX), undefined, { ref: false });
     }
   }
 

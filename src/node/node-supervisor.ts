@@ -1,27 +1,21 @@
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
-import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../migrate/index.js';
-import { systemClock } from '../raft-group/index.js';
 import {
-  BallastFile,
-  ballastedDisk,
-  diskSpaceOf,
   type LevelStorage,
   type NodeDirectory,
-  nodeDisk,
-  nodePathOf,
-  openNodeDirectory,
   openStorage,
   SpaceGuard,
   type StorageOptions,
 } from '../storage/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
-import type { NodeParts } from './cluster-member.js';
 import type { ServerConfig } from './config/index.js';
+import { HOST } from './environment.js';
 import { FlotillaNode } from './node.js';
+import type { NodeParts } from './node-parts.js';
 import { nodeSecurityOf } from './node-security.js';
 import { observeHealing } from './observers.js';
 import { quarantinePolicy } from './quarantined-replicas.js';
+import type { Volume } from './volume.js';
 import { Watchdog } from './watchdog.js';
 
 /** A handle to a running node. */
@@ -46,7 +40,7 @@ export async function startNode(
 ): Promise<RunningNode> {
   const watchdog = await watch(config, logging);
   try {
-    const node = await NodeSupervisor.start({ ...internals, config, logging, metrics });
+    const node = await NodeSupervisor.start({ ...internals, config, logging, metrics, environment: HOST });
     void node.stopped.then(() => watchdog?.stop());
     return node;
   } catch (error) {
@@ -80,60 +74,34 @@ type LastingParts = Omit<NodeParts, keyof NodeRun>;
  * that its disk was rolled back, it sets its data aside and asks to be taken in
  * again, just as it does where a start finds its data damaged.
  */
-class NodeSupervisor {
+export class NodeSupervisor {
   readonly stopped: Promise<{ readonly error?: unknown }>;
   private readonly parts: LastingParts;
-  private readonly segmentBytes: number;
-  private readonly ballast: BallastFile;
+  private readonly volume: Volume;
   private settle: (outcome: { readonly error?: unknown }) => void = () => undefined;
   private run: NodeRun = {};
   private beginning: Promise<void> = Promise.resolve();
   private stopping = false;
 
-  private constructor(parts: LastingParts, segmentBytes: number, ballast: BallastFile) {
+  private constructor(parts: LastingParts, volume: Volume) {
     this.parts = parts;
-    this.segmentBytes = segmentBytes;
-    this.ballast = ballast;
+    this.volume = volume;
     this.stopped = new Promise((resolve) => {
       this.settle = resolve;
     });
   }
 
   /** Resolves once the node listens. */
-  static async start(parts: Omit<LastingParts, 'directory' | 'security'>): Promise<NodeSupervisor> {
-    const { config, logging } = parts;
-    const { dataDirectory: dataDir, actor, peerAddresses } = config;
-    const onUsed = (): void =>
-      logging
-        .logger('storage')
-        .warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');
-    const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed });
-    const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
-      openNodeDirectory({
-        dataDir,
-        actor,
-        hasPeers: peerAddresses.length > 0,
-        ballasted: ballastedDisk(nodeDisk, ballast),
-        prepare: async (path) => {
-          await requireKnownFormats(path);
-          await migrateDirectory({
-            path,
-            actor,
-            logger: logging.logger('storage'),
-            beforeCommit: (cluster) => requireLegacyPeersStopped(cluster, peerAddresses),
-          });
-        },
-      }),
-    );
+  static async start(parts: Omit<LastingParts, 'directory' | 'security' | 'channel'>): Promise<NodeSupervisor> {
+    const { config, logging, environment } = parts;
+    const volume = await environment.openVolume(config, logging);
+    const { directory } = volume;
     const { predecessor } = directory.identity;
     if (predecessor !== undefined) logNewBeginning(logging, predecessor.reason, undefined);
     try {
-      const segmentBytes = await segmentBytesFor(directory.path, config.segmentBytes);
-      const supervisor = new NodeSupervisor(
-        { ...parts, directory, security: nodeSecurityOf(config) },
-        segmentBytes,
-        ballast,
-      );
+      const security = nodeSecurityOf(config);
+      const channel = environment.channel ?? security?.channel;
+      const supervisor = new NodeSupervisor({ ...parts, directory, security, channel }, volume);
       await supervisor.begin();
       const renewal = setInterval(() => supervisor.renewCertificates(), LIMITS.certificateRenewalMs).unref();
       void supervisor.stopped.then(() => clearInterval(renewal));
@@ -142,6 +110,20 @@ class NodeSupervisor {
       await directory.close();
       throw error;
     }
+  }
+
+  /** Undefined while the node reopens its data, and after {@link abort}. */
+  get node(): FlotillaNode | undefined {
+    return this.run.node;
+  }
+
+  get channel(): NodeParts['channel'] {
+    return this.parts.channel;
+  }
+
+  /** Whether the node knows of no other cluster member. */
+  get isAlone(): boolean {
+    return this.parts.directory.isAlone;
   }
 
   get actor(): number {
@@ -187,9 +169,21 @@ class NodeSupervisor {
     await this.stopped;
   }
 
+  /** Stops without a handover, also after a failure, and releases the node's ports, files and lock. */
+  async abort(): Promise<void> {
+    this.stopping = true;
+    await this.beginning;
+    try {
+      await this.abandon();
+    } finally {
+      this.settle({});
+      await this.parts.directory.close();
+    }
+  }
+
   private async begin(): Promise<void> {
     const { config, directory, logging } = this.parts;
-    const { segmentBytes, ballast } = this;
+    const { segmentBytes, ballast } = this.volume;
     const run: NodeRun = {};
     this.run = run;
     try {
@@ -212,7 +206,7 @@ class NodeSupervisor {
       const space = await SpaceGuard.start({
         ballast,
         storage,
-        clock: systemClock,
+        clock: this.parts.environment.clock,
         logger,
         segmentBytes,
         minFreeBytes,
@@ -253,11 +247,10 @@ class NodeSupervisor {
   private async openSoundStorage(
     hooks: Pick<StorageOptions, 'quarantine' | 'onFailure' | 'isDiskOk' | 'hasSpaceFor' | 'spareBytes'>,
   ): Promise<LevelStorage> {
-    const { directory, metrics, logging } = this.parts;
-    const { segmentBytes } = this;
+    const { directory, metrics, logging, environment } = this.parts;
+    const { disk, segmentBytes } = this.volume;
     const observer = observeHealing(metrics, logging.logger('storage'));
-    const disk = ballastedDisk(nodeDisk, this.ballast);
-    const options = { ...hooks, directory, clock: systemClock, machines: MACHINES, disk, segmentBytes, observer };
+    const options = { ...hooks, directory, clock: environment.clock, machines: MACHINES, disk, segmentBytes, observer };
     try {
       return await openStorage(options);
     } catch (error) {
@@ -273,12 +266,6 @@ class NodeSupervisor {
     metrics.newBeginnings.inc();
     logNewBeginning(logging, why.message, aside);
   }
-}
-
-/** Opening a segment takes room for another one of its size: on a small disk, smaller ones. */
-async function segmentBytesFor(path: string, configured: number): Promise<number> {
-  const { totalBytes } = await diskSpaceOf(path);
-  return Math.min(configured, Math.max(LIMITS.segmentBytesMin, Math.floor(totalBytes / LIMITS.segmentsPerDisk)));
 }
 
 /** The data is not what this node has acknowledged, or its identity is from before it was in a cluster. */

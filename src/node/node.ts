@@ -8,12 +8,13 @@ import { processBudget } from '../storage/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
 import { NodeKey, SPOKEN_VERSIONS, vouch } from '../wire/index.js';
 import { mirrorBudgets } from './budget-metrics.js';
-import { ClusterMember, type NodeParts, REMOVED } from './cluster-member.js';
+import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
 import { Doors, type Inside } from './doors.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
 import { MemberReadiness } from './member-readiness.js';
+import type { NodeParts } from './node-parts.js';
 import { SpokenVersions } from './spoken-versions.js';
 import { StatusLog } from './status-log.js';
 import { VERSION } from './version.js';
@@ -27,7 +28,10 @@ export class FlotillaNode implements Inside {
   /** Resolves when the node has ended: by {@link stop}, or with the failure that ended it. */
   readonly stopped: Promise<{ readonly error?: unknown }>;
   readonly accounts = new KnownAccounts();
+  /** Undefined until the node has joined its cluster. */
+  member: ClusterMember | undefined;
   private readonly parts: NodeParts;
+  private joining: Promise<void> | undefined;
   private readonly versions: SpokenVersions;
   private readonly status: StatusLog | undefined;
   private readonly doors: Doors;
@@ -35,7 +39,6 @@ export class FlotillaNode implements Inside {
   private phase: Phase = 'forming';
   private self: Member;
   private formation: Formation | undefined;
-  private member: ClusterMember | undefined;
   private memberReadiness: MemberReadiness | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
   private boundHttpPort: number | undefined;
@@ -66,6 +69,11 @@ export class FlotillaNode implements Inside {
     return this.doors.service;
   }
 
+  /** The gRPC services for callers in this process. */
+  get local(): Doors['local'] {
+    return this.doors.local;
+  }
+
   /** HOST:PORT that others are told. */
   get address(): string {
     return this.self.address;
@@ -83,8 +91,8 @@ export class FlotillaNode implements Inside {
 
   /** Binds the ports and begins to form, or to take part in, the cluster. */
   async listen(): Promise<void> {
-    const { config, logging, directory } = this.parts;
-    const port = await this.doors.listen();
+    const { config, logging, directory, environment } = this.parts;
+    const port = environment.bindsPort ? await this.doors.listen() : config.advertise.port;
     if (config.advertise.port === 0)
       this.self = { ...this.self, address: formatAddress({ ...config.advertise, port }) };
     this.formation = new Formation({
@@ -93,7 +101,8 @@ export class FlotillaNode implements Inside {
       store: directory,
       peerAddresses: config.peerAddresses,
       logger: logging.logger('formation'),
-      security: this.parts.security?.channel,
+      security: this.parts.channel,
+      roundMs: environment.formationRoundMs,
     });
     this.boundHttpPort = await this.doors.listenHttp();
     const { dataDirectory } = config;
@@ -101,7 +110,7 @@ export class FlotillaNode implements Inside {
     const { limit } = processBudget();
     if (limit < DESCRIPTOR_LIMIT_MIN)
       logging.logger('node').warn({ limit }, `the limit of open files is below ${DESCRIPTOR_LIMIT_MIN}; raise it`);
-    void this.joinIn(this.formation);
+    this.joining = this.joinIn(this.formation);
   }
 
   /** Hands leadership over, finishes what is under way, closes everything. */
@@ -182,17 +191,25 @@ export class FlotillaNode implements Inside {
     this.status?.stop();
     this.accounts.stop();
     this.member?.stop();
+    clearInterval(this.leaderWatch);
     await this.doors.close(0);
     await this.member?.links.close();
+    await this.finishJoining();
   }
 
   private async close(): Promise<void> {
     const { space, storage, directory, metrics } = this.parts;
     await this.member?.links.close();
+    await this.finishJoining();
     await space.stop();
     await storage.close();
     await directory.close();
     metrics.close();
+  }
+
+  /** Formation writes to the directory, which is about to be unlocked. It may also be waiting for a silent peer. */
+  private async finishJoining(): Promise<void> {
+    if (this.joining !== undefined) await within(LIMITS.closeMs, this.joining);
   }
 
   private end(outcome: { readonly error?: unknown }): void {
@@ -213,8 +230,7 @@ export class FlotillaNode implements Inside {
       await joinCluster(parts, self, founded);
       if (this.phase !== 'forming') return;
       const onFatal = (error: unknown): void => this.fail(error);
-      const channel = parts.security?.channel;
-      const member = new ClusterMember({ ...parts, self, founded, versions, formation, channel, onFatal });
+      const member = new ClusterMember({ ...parts, data: parts, self, founded, versions, formation, onFatal });
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
@@ -222,7 +238,7 @@ export class FlotillaNode implements Inside {
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
       member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
-      await this.announceReady(member);
+      this.announceReady(member).catch((error: unknown) => this.phase === 'serving' && this.fail(error));
     } catch (error) {
       if (this.phase === 'forming' || this.phase === 'serving') this.fail(error);
     }

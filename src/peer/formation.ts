@@ -69,7 +69,7 @@ export interface FormationOptions {
   /** Tests give another one. Default: over gRPC. */
   readonly discovery?: DiscoveryClient;
   /** Tests give a shorter one. */
-  readonly roundMs?: number;
+  readonly roundMs?: number | undefined;
 }
 
 /**

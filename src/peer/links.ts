@@ -78,6 +78,11 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     assert(this.state === 'made', 'links are started once');
     this.state = 'started';
     this.server.open();
+    this.redial();
+  }
+
+  /** Dials every disconnected peer now, without waiting for its backoff. */
+  redial(): void {
     for (const peer of this.peers.values()) peer.dial();
   }
 

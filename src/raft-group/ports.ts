@@ -248,6 +248,10 @@ export interface RecordSource {
 
 /** Time, as a group sees it; simulated in tests. */
 export interface Clock {
+  /** All members share this time of day and it is never wrong, as in a test cluster, so it needs no checks. */
+  readonly isExact?: boolean | undefined;
+  /** A separate clock for retries, schedules and retention, which a test can advance without disturbing Raft. */
+  readonly streamClock?: Clock | undefined;
   /** Monotonic milliseconds: what time-outs are measured with. */
   nowMs(): number;
   /**

@@ -34,9 +34,14 @@ export interface ChannelSecurityOptions {
 export interface ChannelSecurity {
   /** Every call sends them. */
   readonly headers: Readonly<Record<string, string>>;
+  /** @internal Replaces the network, for a store or test cluster in this process. */
+  readonly route?: (address: string) => ChannelParts;
 }
 
-interface ChannelParts {
+/** The key of a private client option that holds a routing {@link ChannelSecurity}. It is the same in all bundles. */
+export const ROUTED_CHANNEL = Symbol.for('flotilla.routedChannel');
+
+export interface ChannelParts {
   readonly credentials: ChannelCredentials;
   readonly options: ChannelOptions;
 }

@@ -57,7 +57,7 @@ export class RpcClient<Service extends RpcService> {
     this.service = service;
     this.address = address;
     const channel = this.dialling.channelTo(address);
-    const security = channelPartsOf(this.security);
+    const security = this.security.route?.(address) ?? channelPartsOf(this.security);
     this.client = new Client(channel.target, security.credentials, {
       ...clientOptions(options),
       ...security.options,

@@ -9,6 +9,7 @@ export {
   type Identity,
   NO_SECURITY,
   NODE_NAME,
+  ROUTED_CHANNEL,
   renewChannelSecurity,
 } from './channel-security.js';
 export { type CallOptions, type ConnectionOptions, RpcClient } from './client.js';

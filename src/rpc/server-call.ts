@@ -206,7 +206,7 @@ export interface CallSupport {
   readonly encode: (response: unknown) => Uint8Array;
 }
 
-type AnyHandler = UnaryHandler<unknown, unknown> &
+export type AnyHandler = UnaryHandler<unknown, unknown> &
   ServerStreamHandler<unknown, unknown> &
   DuplexHandler<unknown, unknown>;
 

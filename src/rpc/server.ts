@@ -7,13 +7,22 @@ import { setTimeout } from 'node:timers/promises';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
-import { assert, type Caller, type FlotillaError, invalidArgument, messageOf, present } from '../base/index.js';
+import {
+  assert,
+  type Caller,
+  type FlotillaError,
+  invalidArgument,
+  isError,
+  messageOf,
+  present,
+} from '../base/index.js';
 import { filesOfDescriptorSet, requestSchemas } from '../wire/index.js';
 import { SERVER_OPTIONS } from './connections.js';
 import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
 import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.js';
 import { Inbound } from './inbound.js';
 import { keepAlive } from './keepalive.js';
+import { LocalServer } from './local/local-server.js';
 import { packageFile } from './package-file.js';
 import type { PortConnections } from './port-connections.js';
 import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
@@ -35,6 +44,7 @@ import {
 } from './service.js';
 
 export { ResponseSender, UnsentResponses } from './flow-control.js';
+export { localChannel } from './local/local-channel.js';
 export { packageFile } from './package-file.js';
 export { budgetExhausted, ConnectionShare, PortConnections } from './port-connections.js';
 export { ServerCertificates } from './server-certificates.js';
@@ -42,6 +52,7 @@ export { limitHandshakes, whenExpired } from './server-security.js';
 export {
   type ConnectionBudgetOptions,
   type Credentials,
+  type LocalServer,
   type OnAnswered,
   type OnConnected,
   type ServerSecurity,
@@ -69,13 +80,14 @@ export interface RpcServerOptions extends ConnectionBudgetOptions {
 
 /** A gRPC server: services of ours, reflection and the standard health service on one port. */
 export class RpcServer {
+  /** The same services for callers in this process. It works without {@link listen}. */
+  readonly local: LocalServer;
   private readonly server: Server;
   private readonly health = new HealthImplementation({ '': 'NOT_SERVING' });
   private readonly options: RpcServerOptions;
   private readonly services: string[] = [];
   private readonly decoders = new Map<string, RequestDecoder>();
   private readonly inbound: Inbound;
-  private readonly schemas: ReturnType<typeof requestSchemas>;
   private listener: Listener | undefined;
 
   constructor(options: RpcServerOptions) {
@@ -84,9 +96,7 @@ export class RpcServer {
     this.server = new Server(SERVER_OPTIONS);
     raiseStreamWindows(this.server);
     this.health.addToServer(this.server);
-    const descriptorSet = readFileSync(packageFile(DESCRIPTOR_SET));
-    this.schemas = requestSchemas(descriptorSet);
-    addReflection(this.server, descriptorSet);
+    this.local = new LocalServer(options.clusterId);
     for (const [path, requestStream] of STANDARD_METHODS)
       this.inbound.add(path, { requestStream, responseStream: true, standard: true, admits: 'callers' });
   }
@@ -110,18 +120,13 @@ export class RpcServer {
     const implementation: Record<string, UntypedHandleCall> = {};
     for (const [key, method] of Object.entries(service.methods)) {
       const path = methodPath(service, method);
-      const schema = present(this.schemas.get(path), `${path} is not in the compiled protocol; npm run generate`);
+      const schema = present(protocol().schemas.get(path), `${path} is not in the compiled protocol; npm run generate`);
       const decoder = new RequestDecoder(path, method, schema, largeRequests);
       decoders.set(path, decoder);
       const encode = (response: unknown): Buffer => serialise(method.responseType, response);
-      implementation[key] = answerWith(handlers[key], method, {
-        inbound,
-        decoder,
-        decoders,
-        onInternalError,
-        onAnswered,
-        encode,
-      });
+      const support = { inbound, decoder, decoders, onInternalError, onAnswered, encode };
+      implementation[key] = answerWith(handlers[key], method, support);
+      this.local.add({ path, definition: method, handler: handlers[key], ...support });
       const { requestStream, responseStream } = method;
       const admits = forNodes ? 'nodes' : open.includes(key) ? 'everybody' : 'callers';
       inbound.add(path, { requestStream, responseStream, standard: false, admits });
@@ -137,6 +142,7 @@ export class RpcServer {
    */
   async listen(host: string, port: number): Promise<number> {
     assert(this.listener === undefined, 'a server listens once');
+    addReflection(this.server, protocol().descriptorSet);
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     for (const http2Server of http2ServersOf(this.server))
       this.inbound.standBefore(http2Server.on('session', keepAlive));
@@ -163,6 +169,7 @@ export class RpcServer {
   /** Tells every caller to go elsewhere, waits up to `graceMs` for calls to end, then cuts off what is left. */
   async close(graceMs: number): Promise<void> {
     this.setServing(false);
+    this.local.close();
     this.listener?.stop();
     // When it calls back says nothing: from Node.js 24 on it is at once, with calls under way.
     this.server.tryShutdown(() => undefined);
@@ -185,6 +192,16 @@ const STANDARD_METHODS: readonly (readonly [path: string, requestStream: boolean
  * loaded misnames the entries of maps, and strict readers, such as buf and everything in Go, refuse the whole file.
  */
 const DESCRIPTOR_SET = join('proto', 'flotilla.binpb');
+
+let compiled: { readonly descriptorSet: Buffer; readonly schemas: ReturnType<typeof requestSchemas> } | undefined;
+
+/** Parsed once for all servers in the process. */
+function protocol(): NonNullable<typeof compiled> {
+  if (compiled !== undefined) return compiled;
+  const descriptorSet = readFileSync(packageFile(DESCRIPTOR_SET));
+  compiled = { descriptorSet, schemas: requestSchemas(descriptorSet) };
+  return compiled;
+}
 
 /** Lets tools such as grpcurl and buf ask the server for its own contract. */
 function addReflection(server: Server, descriptorSet: Uint8Array): void {
@@ -287,5 +304,5 @@ function refusal(host: string, port: number, cause: unknown): FlotillaError {
 }
 
 function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && Reflect.get(error, 'code') === code;
+  return isError(error) && Reflect.get(error, 'code') === code;
 }

@@ -5,9 +5,11 @@ export {
   type NodeIdentity,
   nodePathOf,
   openNodeDirectory,
+  openPrivateDirectory,
   setAsideFolders,
 } from './directory/index.js';
 export {
+  type Ballast,
   BallastFile,
   ballastedDisk,
   type DatabaseEntry,

@@ -5,6 +5,7 @@ import {
   type ActiveVersion,
   type Clock,
   type CommandTransport,
+  type Deadlines,
   type GroupHost,
   type OwnOptions,
   Semaphore,
@@ -22,6 +23,8 @@ export interface StreamHostOptions {
   readonly storage: StreamStorage;
   readonly transport: CommandTransport<StreamCommand>;
   readonly clock: Clock;
+  /** Required if `clock` differs from that of `groups`. */
+  readonly deadlines?: Deadlines;
   readonly activeVersion: ActiveVersion;
   readonly random: Random;
   readonly onFatal: (error: unknown) => void;
@@ -54,7 +57,8 @@ export class StreamHost {
   add(hosted: HostedStream): Stream {
     const { groups, storage, transport, clock, random, onFatal, activeVersion } = this.options;
     const group = groups.add(hosted, { kind: STREAM_KIND, toLeader: transport });
-    const { deadlines, electionTimeoutMs } = groups;
+    const { electionTimeoutMs } = groups;
+    const { deadlines = groups.deadlines } = this.options;
     const shared = { random, onFatal, activeVersion, budget: this.budget, deadlines, electionTimeoutMs };
     const stream = new Stream({ clock, ...shared, ...hosted, group, stored: storage.group(group.id) });
     this.streams.set(group.id, stream);

@@ -1,5 +1,5 @@
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
-import { LIMITS } from '../base/index.js';
+import { isError, LIMITS } from '../base/index.js';
 
 /** How often a stalled reader is tried again. */
 const RETRY_MS = 20;
@@ -16,6 +16,7 @@ const FILE_MODE = 0o640;
 export class LogSink {
   private readonly path: string | undefined;
   private readonly onDrop: () => void;
+  private readonly ownsDescriptor: boolean;
   private descriptor: number;
   private waiting: Buffer[] = [];
   private waitingBytes = 0;
@@ -28,6 +29,14 @@ export class LogSink {
     this.path = typeof target === 'string' ? target : undefined;
     this.onDrop = onDrop;
     this.descriptor = typeof target === 'string' ? openFile(target) : withoutBlocking(target);
+    this.ownsDescriptor = this.descriptor !== target;
+  }
+
+  /** Drops pending and later lines. Call it only once. */
+  close(): void {
+    this.broken = true;
+    this.waiting = [];
+    if (this.ownsDescriptor) closeSync(this.descriptor);
   }
 
   /** Takes one line with its line end. */
@@ -81,7 +90,7 @@ export class LogSink {
     try {
       return writeSync(this.descriptor, line);
     } catch (error) {
-      const code = error instanceof Error && 'code' in error ? error.code : undefined;
+      const code = isError(error) && 'code' in error ? error.code : undefined;
       if (code === 'EAGAIN') {
         this.tryLater();
         return undefined;

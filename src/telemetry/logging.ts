@@ -43,6 +43,8 @@ export interface Logging {
   flush(): Promise<void>;
   /** Reopens the log file after rotation. On failure, it throws and keeps using the old file. */
   reopen(): void;
+  /** @internal Releases the log's file descriptor. */
+  close?(): void;
 }
 
 /**
@@ -76,6 +78,7 @@ export function createLogging({ levels, destination, actor, onDrop }: LoggingOpt
     },
     flush: () => sink.flush(),
     reopen: () => sink.reopen(),
+    close: () => sink.close(),
   };
 }
 

@@ -37,8 +37,11 @@ const PERSIST_RECORDS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024];
 
 export type Metrics = ReturnType<typeof createMetrics>;
 
-/** The metrics of one node, in a dedicated registry. A test compares them with docs/reference/metrics.md. */
-export function createMetrics() {
+/**
+ * The metrics of one node, in a dedicated registry. A test compares them with docs/reference/metrics.md. Without
+ * `ownsProcess`, it omits `process_*` and `nodejs_*`, whose observers can never be removed.
+ */
+export function createMetrics({ ownsProcess = true } = {}) {
   const registry = new Registry();
   const instruments = instrumentsOf(registry);
   const callbacks: (() => unknown)[] = [];
@@ -51,7 +54,7 @@ export function createMetrics() {
     processGauges.eventLoopDelayMax.set(maxSeconds);
     processGauges.eventLoopStallMax.set(stallMaxSeconds);
   });
-  addDefaultMetrics(registry);
+  if (ownsProcess) addDefaultMetrics(registry);
   return {
     ...raftMetrics(instruments),
     ...trafficMetrics(instruments),

@@ -125,7 +125,7 @@ test('publint and "are the types wrong" find nothing to say of the package', asy
   const linters = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
   await inProject('linted', 'npm', ['install', '--no-audit', '--no-fund', ...linters]);
   await inProject('linted', 'npx', ['publint', tarball, '--strict']);
-  await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', 'client']);
+  await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', 'client', 'testing']);
   // What runs a node, or opens its files, is for ES modules.
   await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', '.', 'offline', '--profile', 'esm-only']);
 });

@@ -58,12 +58,17 @@ for (const folder of ['src', 'cli']) {
     writeFileSync(out + '/' + folder + '/' + name.replace('.ts', '.js'), text, { mode: 0o644 });
   }
 }
+// The build rewrites these.
+for (const file of ['node/embedded/client-entry.js', 'node/embedded/client-entry.d.ts', 'testing/index.d.ts']) {
+  mkdirSync(require('node:path').dirname(out + '/src/' + file), { recursive: true });
+  writeFileSync(out + '/src/' + file, '');
+}
 `;
 
 /** "Bundles" by copying, into a folder, and nothing else. */
 const BUNDLER = `
 const { cpSync } = require('node:fs');
-exports.build = async ({ entryPoints: [entry], outdir }) => outdir && cpSync(entry, outdir + '/main.js');
+exports.build = async ({ entryPoints: [entry] = [], outdir }) => outdir && cpSync(entry, outdir + '/main.js');
 `;
 
 const TYPES = "exports.generateDtsBundle = () => ['']; exports.TypesUsageEvaluator = class {};";

@@ -2,7 +2,8 @@ import { type BudgetName, type BudgetUse, type Finding, shellCommand } from '../
 import type { NodeReport } from '../../service/index.js';
 import { SyncProbe } from '../../storage/index.js';
 import { SPOKEN_VERSIONS } from '../../wire/index.js';
-import type { ClusterMember, NodeParts } from '../cluster-member.js';
+import type { ClusterMember } from '../cluster-member.js';
+import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
 import { checkConsumers } from './consumer-checks.js';
 import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
@@ -56,7 +57,10 @@ export class NodeReporter {
     const { directory, space, security } = this.parts;
     // These two are full in normal operation.
     const { databases: _databases, append_bytes: _appends, ...connections } = this.node.budgets();
-    const ofDisk = await Promise.all([checkSync(this.probe, directory.path), checkSpace(space, directory.path)]);
+    const ofDisk =
+      directory.disk.isOfHost === true
+        ? await Promise.all([checkSync(this.probe, directory.path), checkSpace(space, directory.path)])
+        : [];
     return [
       ...(member === undefined ? [notJoined(this.node.reasonsNotReady())] : checkMember(member, directory.path)),
       ...ofDisk.flat(),

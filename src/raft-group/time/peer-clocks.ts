@@ -113,9 +113,10 @@ export class PeerClocks {
 
   /** How a peer's clock stands now; undefined where it was not measured lately. */
   readingOf(peer: ActorId): ClockReading | undefined {
+    const { clock, checks } = this.options;
+    if (clock.isExact === true) return { earliestMs: clock.utcMs(), latestMs: clock.utcMs() };
     const measured = this.peers.get(peer)?.measured;
     if (measured === undefined) return undefined;
-    const { clock, checks } = this.options;
     const ageMs = clock.nowMs() - measured.atMs;
     if (ageMs > checks.readingMs) return undefined;
     const errorMs = measured.errorMs + ageMs * checks.driftRate;
@@ -136,6 +137,7 @@ export class PeerClocks {
 
   /** So long this node's own clock has gone as its monotonic one does: since it was set last, or the process began. */
   steadyMs(): number {
+    if (this.options.clock.isExact === true) return Number.POSITIVE_INFINITY;
     const nowMs = this.options.clock.nowMs();
     const offsetMs = this.options.clock.utcMs() - nowMs;
     const byMs = offsetMs - this.own.offsetMs;

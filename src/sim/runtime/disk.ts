@@ -340,7 +340,7 @@ class OpenDatabase implements DiskDatabase {
 }
 
 function namesOf(path: string): string[] {
-  return path.split('/').filter((name) => name !== '');
+  return path.split(/[/\\]/).filter((name) => name !== '');
 }
 
 function systemError(code: string, what: string): Error {

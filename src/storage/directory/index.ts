@@ -2,3 +2,4 @@ export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';
 export { nextSetAsidePath, setAsideFolders } from './predecessor.js';
+export { openPrivateDirectory } from './private-directory.js';

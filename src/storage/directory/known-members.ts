@@ -57,6 +57,11 @@ export class KnownMembers {
     return new KnownMembers(disk, pathOf(nodePath), await unlessDamaged(readKnownMembers(disk, nodePath)));
   }
 
+  /** The write in progress, if any. */
+  get settled(): Promise<void> | undefined {
+    return this.writing;
+  }
+
   /** Undefined before the node was part of a cluster, and where the file was lost. */
   get cluster(): KnownCluster | undefined {
     return this.content;

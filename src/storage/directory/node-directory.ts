@@ -89,9 +89,9 @@ export class NodeDirectory {
   readonly path: string;
   /** What this node remembers of the others beside its log. */
   readonly known: KnownMembers;
-  private readonly lock: DirectoryLock;
+  private readonly lock: DirectoryLock | undefined;
   private readonly hasPeers: boolean;
-  private readonly disk: Disk;
+  readonly disk: Disk;
   private current: NodeIdentity;
   private raising: Promise<void> | undefined;
 
@@ -99,7 +99,7 @@ export class NodeDirectory {
   constructor(
     path: string,
     identity: NodeIdentity,
-    { lock, known, hasPeers, disk }: { lock: DirectoryLock; known: KnownMembers; hasPeers: boolean; disk: Disk },
+    { lock, known, hasPeers, disk }: { lock?: DirectoryLock; known: KnownMembers; hasPeers: boolean; disk: Disk },
   ) {
     this.path = path;
     this.current = identity;
@@ -148,7 +148,8 @@ export class NodeDirectory {
       this.current.clusterId === undefined,
       `this node belongs to cluster ${this.current.clusterId} and was to join ${clusterId}`,
     );
-    assert((await groupsIn(this.path)) > 0, 'the groups are made before the cluster is joined');
+    const groups = groupIdsAmong(await this.disk.list(this.groupsPath));
+    assert(groups.length > 0, 'the groups are made before the cluster is joined');
     const { predecessor: _, ...identity } = this.current;
     await this.change({ ...identity, clusterId, stampedBoot: identity.bootCounter });
   }
@@ -198,8 +199,8 @@ export class NodeDirectory {
 
   /** Gives the folder free for another process. */
   async close(): Promise<void> {
-    await Promise.allSettled([this.raising]);
-    await this.lock.release();
+    await Promise.allSettled([this.raising, this.known.settled]);
+    await this.lock?.release();
   }
 
   private async change(identity: NodeIdentity): Promise<void> {

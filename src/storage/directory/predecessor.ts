@@ -113,13 +113,13 @@ export interface SetAsideFolder {
 }
 
 /** The oldest comes first. Only names are read, because any file there may be damaged. */
-export async function setAsideFolders(nodePath: string): Promise<SetAsideFolder[]> {
-  const names = await nodeDisk.list(nodePath).catch((error: unknown) => {
+export async function setAsideFolders(nodePath: string, disk: Disk = nodeDisk): Promise<SetAsideFolder[]> {
+  const names = await disk.list(nodePath).catch((error: unknown) => {
     throw new FlotillaError('INTERNAL', `${nodePath} can't be read: ${messageOf(error)}`, { cause: error });
   });
   const paths = numbersBehind(ASIDE_PREFIX, names).map((number) => join(nodePath, `${ASIDE_PREFIX}${number}`));
   return await Promise.all(
-    paths.map(async (path) => ({ path, groups: await nodeDisk.list(path).then(groupIdsAmong, () => undefined) })),
+    paths.map(async (path) => ({ path, groups: await disk.list(path).then(groupIdsAmong, () => undefined) })),
   );
 }
 

@@ -1,3 +1,4 @@
+import { isError } from '../../base/index.js';
 import type { HandlePool } from './handle-pool.js';
 
 /**
@@ -132,7 +133,7 @@ export interface DiskDatabase {
 
 /** The operating system's code of a failed file operation, such as ENOENT. */
 export function systemCodeOf(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
+  return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
 }
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
@@ -141,7 +142,7 @@ const FULL_WORDS = ['No space left on device', 'Disk quota exceeded'];
 
 /** Whether an operation failed because a disk, or what this user may use of it, is full. */
 export function isDiskFull(error: unknown): boolean {
-  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+  for (let cause = error; isError(cause); cause = cause.cause) {
     const { message } = cause;
     if (FULL_CODES.has(systemCodeOf(cause)) || FULL_WORDS.some((words) => message.includes(words))) return true;
   }

@@ -11,8 +11,14 @@ export interface WrittenStorage {
   readonly isIdle: boolean;
 }
 
+/** Measures a disk and reserves space on it. */
+export type Ballast = Pick<
+  BallastFile,
+  'bytes' | 'freeBytes' | 'journaledBytes' | 'largestLogBytes' | 'leave' | 'missingBytes' | 'refill'
+>;
+
 export interface SpaceGuardOptions {
-  readonly ballast: BallastFile;
+  readonly ballast: Ballast;
   readonly storage: WrittenStorage;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.js';
 import { Semaphore } from '../../raft-group/index.js';
 import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn, pooledReads } from '../disk/index.js';
 import { type LiveTable, liveTables } from './manifest.js';
@@ -200,8 +200,8 @@ async function openLevel(
 
 /** LevelDB's own reason; DATA_LOSS where something that was there is missing or damaged. */
 function openFailure(path: string, error: unknown): unknown {
-  const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-  const code = cause instanceof Error && 'code' in cause ? cause.code : undefined;
+  const cause = isError(error) && error.cause !== undefined ? error.cause : error;
+  const code = isError(cause) && 'code' in cause ? cause.code : undefined;
   const words = messageOf(cause);
   const missing = words.includes('does not exist') || words.includes('No such file');
   if (code !== 'LEVEL_CORRUPTION' && !missing) return cause;

@@ -60,6 +60,11 @@ export class Consumers {
     this.append = append;
   }
 
+  /** Whether any consumer or webhook holds an unsettled delivery. */
+  get hasDeliveries(): boolean {
+    return [...this.running.values()].some(({ runner }) => runner.figures.inFlight > 0);
+  }
+
   /** A group's figures on the leader, with as much of the backlog as has been counted. */
   figuresOf(state: ConsumerGroup): GroupFigures {
     return { ...this.runnerFigures(state), ...this.backlogOf(state).known(state) };

@@ -54,7 +54,8 @@ export class Scheduler {
     this.plannedMs = nextDueMs;
     const reachedMs = this.reachedMs();
     const waitMs = reachedMs === undefined ? LIMITS.scheduleIntervalMs : Math.max(0, nextDueMs - reachedMs);
-    const wakeMs = this.options.clock.nowMs() + Math.min(waitMs, LIMITS.scheduleClockMs);
+    const { clock } = this.options;
+    const wakeMs = clock.nowMs() + (clock.isExact === true ? waitMs : Math.min(waitMs, LIMITS.scheduleClockMs));
     this.deadline.set(Math.max(wakeMs, this.pausedUntilMs));
     // After a restart, opening the index can take a while, so that starts before the event is due.
     const { index, group } = this.source;

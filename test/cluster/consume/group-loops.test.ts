@@ -2,10 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
-import { sharedCluster } from '../../support/processes/shared-cluster.js';
+import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
-
-const withStream = sharedCluster({ nodes: 1 });
 
 /** A group that has so many events before it, one a namespace. */
 async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerGroup> {
@@ -18,7 +16,7 @@ const acknowledged = async (group: ConsumerGroup): Promise<number> => (await gro
 
 test(
   'an event is done when the loop asks for the next one; the signal ends the loop there',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 50);
     const seen: string[] = [];
     const stop = new AbortController();
@@ -46,7 +44,7 @@ test(
 
 test(
   'a loop that is left by break gives its event back, and the one that waited behind it',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
     for await (const { event } of group) {
       assert.equal(event.text(), '0');
@@ -62,7 +60,7 @@ test(
 
 test(
   'what was answered for before the loop is left stays so, also where an error ends it',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
     for await (const delivery of group) {
       await delivery.acknowledge();
@@ -83,7 +81,7 @@ test(
 
 test(
   'a loop that waits for an event can be left, and ends with its group',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     const loop = group.deliveries();
     assert.equal((await loop.next()).value?.event.text(), '0');
@@ -103,7 +101,7 @@ test(
 
 test(
   'an answer that was refused settles nothing: the event comes again after its pause',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     const attempts: number[] = [];
     for await (const delivery of group.deliveries()) {
@@ -119,7 +117,7 @@ test(
 
 test(
   'the process warns of the first failure of a handler that nobody else hears of',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 2);
     const warnings: Error[] = [];
     const warned = (warning: Error): void => void warnings.push(warning);
@@ -144,7 +142,7 @@ test(
 
 test(
   'what onFailure throws ends the member with just that, and its event comes again',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     await assert.rejects(group.run('no function' as unknown as () => void), { code: 'INVALID_ARGUMENT' });
     const mistake = new RangeError('mine');
@@ -162,7 +160,7 @@ test(
 
 test(
   'a group that retention has overtaken counts what it skipped, and a reset reaches the member that works',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     const group = client.group('slow');
     await group.create();
     for (let at = 1; at <= 20; at++) await client.produce({ namespace: '/a', data: String(at) });
@@ -183,7 +181,7 @@ test(
 
 test(
   'a handler that ends its member at once has its event acknowledged',
-  withStream(async (client) => {
+  withTestCluster({}, async ({ client }) => {
     await client.produce({ namespace: '/a' });
     const stop = new AbortController();
     await client.group('once').run(() => stop.abort(), { signal: stop.signal });

@@ -1,7 +1,9 @@
 /** Parked events on real nodes: they come to their group again, each once, whatever becomes of the leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
+import { withTestCluster } from '../../support/in-memory.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
@@ -10,8 +12,8 @@ const EVENTS = 400;
 
 test(
   'parked events come to their group again, each exactly once, though the leader dies meanwhile',
-  withReadyCluster({}, async (cluster) => {
-    const client = cluster.client();
+  withTestCluster({ nodes: 3 }, async (cluster) => {
+    const client = cluster.connect();
     await client.append(
       Array.from({ length: EVENTS }, (_, n) => ({ namespace: `/orders/${n % 20}`, type: 'order', data: String(n) })),
     );
@@ -21,7 +23,7 @@ test(
     const done: string[] = [];
     let isBroken = true;
     const member = cluster
-      .client()
+      .connect()
       .group('billing')
       .run(
         async (delivery) => {
@@ -44,9 +46,9 @@ test(
       });
       if (kills < 2) {
         kills++;
-        const leader = await cluster.leader();
-        await leader.kill('SIGKILL');
-        leader.start();
+        // The leader dies with the request in flight.
+        for (let turn = 0; turn < 10 * kills; turn++) await setImmediate();
+        await cluster.restart(cluster.leader() ?? 0);
       }
       replayed += await replay;
     }

@@ -2,15 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { shop } from '../../client/typed/shop.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { withTestCluster } from '../../support/in-memory.js';
 
 test(
   'of many changes at once each rests on the state that the others have made',
-  withReadyCluster({}, async (cluster) => {
+  withTestCluster({ nodes: 3 }, async (cluster) => {
     const seats = (name: string) =>
       cluster
-        .client()
+        .connect()
         .aggregate<readonly string[]>(`/courses/${name}`, [], (taken, { namespace }) => [...taken, namespace]);
     const take = (course: string, student: number) =>
       seats(course).change((taken) => (taken.length < 5 ? [{ namespace: `/courses/${course}/seats/${student}` }] : []));
@@ -25,8 +24,8 @@ test(
 
 test(
   'a typed order is paid once, by a member of a group that is given typed events',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const client = cluster.client().typed(shop);
+  withTestCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.connect().typed(shop);
     const order = client.aggregate('/orders/7', { total: 0, isPaid: false }, (state, event) =>
       event.template === '/orders/{id}/paid'
         ? { ...state, isPaid: true }
@@ -54,8 +53,8 @@ test(
 
 test(
   'concurrent commands share log entries, resolve contention, and survive retention',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const client = cluster.client();
+  withTestCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.connect();
     const counter = (name: string) => client.aggregate(name, 0, (count) => count + 1);
     let decisions = 0;
     const increment = (name: string) =>
@@ -83,7 +82,8 @@ test(
         await client.append([{ namespace: '/other' }, { namespace: '/other' }]);
         const { id } = await client.produce({ namespace: '/hot/added' });
         await client.setStream({ maxEvents: 1 });
-        await until('retention has removed the loaded events', async () => (await client.stream()).firstId === id);
+        await cluster.advanceTime(1000);
+        assert.equal((await client.stream()).firstId, id);
       }
       return [{ namespace: '/hot/added' }];
     });

@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { hasItsShare } from '../../support/clients/stream-shares.js';
+import { withTestCluster } from '../../support/in-memory.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
 test(
   'among members with equally many replicas a new stream goes to the one that stores least',
-  withReadyCluster({}, async (cluster) => {
-    const client = cluster.client();
+  withTestCluster({ nodes: 3 }, async ({ client, connect }) => {
     const event = { namespace: '/large', data: Buffer.alloc(2 ** 18, 'x') };
     for (const stream of ['a', 'b', 'c']) {
       const { actorIds } = await client.createStream(stream, { replicas: 1 });
-      const producer = cluster.client({ stream });
+      const producer = connect({ stream });
       if (!actorIds.includes(3)) for (let count = 0; count < 8; count++) await producer.produce(event);
     }
     const goesToThree = async (): Promise<boolean> => {

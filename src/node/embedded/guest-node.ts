@@ -1,0 +1,93 @@
+import { type FlotillaError, toFlotillaError } from '../../base/index.js';
+import type { LocalServer } from '../../rpc/server.js';
+import { createLogging, createMetrics } from '../../telemetry/index.js';
+import { SPOKEN_VERSIONS } from '../../wire/index.js';
+import type { ClusterMember } from '../cluster-member.js';
+import type { ServerConfig } from '../config/index.js';
+import type { NodeEnvironment } from '../environment.js';
+import { NodeSupervisor } from '../node-supervisor.js';
+import { ScopedClock } from './scoped-clock.js';
+
+/** A node in an application's process. However it stops, it leaves no file, socket, thread or timer behind. */
+export class GuestNode {
+  readonly supervisor: NodeSupervisor;
+  /** Resolves when the node has stopped and released everything. Never rejects. */
+  readonly released: Promise<void>;
+  /** The error that stopped the node. It is set before any call is cut off. */
+  failure: FlotillaError | undefined;
+  private stopping: Promise<void> | undefined;
+
+  private constructor(supervisor: NodeSupervisor, release: () => Promise<void>) {
+    this.supervisor = supervisor;
+    this.released = supervisor.stopped.then(async ({ error }) => {
+      if (error !== undefined) {
+        this.record(error);
+        this.stopping ??= this.abort();
+      }
+      await this.stopping;
+      await release();
+    });
+  }
+
+  static async start(config: ServerConfig, base: NodeEnvironment): Promise<GuestNode> {
+    let supervisor: NodeSupervisor | undefined;
+    const clock = new ScopedClock(base.clock, (error) => supervisor?.node?.fail(error));
+    const logging = createLogging({
+      levels: config.logLevels,
+      destination: config.logDestination,
+      actor: config.actor,
+    });
+    const metrics = createMetrics({ ownsProcess: false });
+    const release = async (): Promise<void> => {
+      clock.close();
+      metrics.close();
+      await logging.flush();
+      logging.close?.();
+    };
+    for (const warning of config.warnings) logging.logger('node').warn({}, warning);
+    try {
+      supervisor = await NodeSupervisor.start({ config, logging, metrics, environment: { ...base, clock } });
+    } catch (error) {
+      await release();
+      throw error;
+    }
+    return new GuestNode(supervisor, release);
+  }
+
+  get server(): LocalServer | undefined {
+    return this.supervisor.node?.local;
+  }
+
+  get member(): ClusterMember | undefined {
+    return this.supervisor.node?.member;
+  }
+
+  /** Whether the node can serve requests, including those that need the latest cluster version. */
+  get isReady(): boolean {
+    const isCurrent = this.member?.replication.cluster.isActive(SPOKEN_VERSIONS.highest) === true;
+    return isCurrent && this.supervisor.node?.readiness().ready === true;
+  }
+
+  /** Hands over leadership and finishes the appends in flight. */
+  stop(): Promise<void> {
+    this.stopping ??= this.supervisor
+      .stop('the store was closed')
+      .catch((error: unknown) => this.record(error))
+      .then(() => this.failure && this.abort());
+    return this.released;
+  }
+
+  /** Stops without notifying peers or callers. */
+  kill(): Promise<void> {
+    this.stopping ??= this.abort();
+    return this.released;
+  }
+
+  private abort(): Promise<void> {
+    return this.supervisor.abort().catch((error: unknown) => this.record(error));
+  }
+
+  private record(error: unknown): void {
+    this.failure ??= toFlotillaError(error);
+  }
+}

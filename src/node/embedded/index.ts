@@ -1,0 +1,5 @@
+export type { ServerConfig } from '../config/index.js';
+export type { Volume } from '../volume.js';
+export { GuestNode } from './guest-node.js';
+export { type ConnectOptions, LocalClients } from './local-clients.js';
+export { guestConfig, requireKnownKeys } from './options.js';

@@ -1,0 +1,122 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError, invalidArgument, toFlotillaError } from '../../base/index.js';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../rpc/index.js';
+import { localChannel } from '../../rpc/server.js';
+import { HOST, type NodeEnvironment } from '../environment.js';
+import type { FlotillaClient } from './client-entry.js';
+import { GuestNode } from './guest-node.js';
+import { type ConnectOptions, LocalClients } from './local-clients.js';
+import { configOf, type OpenOptions, withOptionNames } from './options.js';
+
+/** A node that runs in this process. It keeps the process alive until it is closed. */
+export interface Store extends AsyncDisposable {
+  /** A client for the stream `default`, with all permissions. */
+  readonly client: FlotillaClient;
+  /** The HOST:PORT for other clients and members, or undefined if the store has no `port`. */
+  readonly address: string | undefined;
+  /**
+   * Settles once the store has released its directory. It resolves after {@link close} and rejects after a fatal error.
+   * Ignoring it does not cause an unhandled rejection.
+   */
+  readonly closed: Promise<void>;
+  /**
+   * Creates another client, which closes with the store.
+   * @example
+   * const orders = store.connect({ stream: 'orders', timeoutMs: 5000 });
+   */
+  connect(options?: ConnectOptions): FlotillaClient;
+  /** Closes the clients, waits for pending appends and stops the node. It is idempotent and never rejects. */
+  close(): Promise<void>;
+}
+
+/** A node with a full disk or a quarantined stream may never become ready, but can still serve some calls. */
+const READY_WAIT_MS = 2000;
+
+const BAD_PATH_CODES = ['EACCES', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'ENOENT', 'ENOTDIR', 'EPERM', 'EROFS'];
+
+/**
+ * Runs a node in this process. By default it opens no port and logs nothing. A cluster member resolves without waiting
+ * for its peers, and its calls wait for a leader.
+ *
+ * @example
+ * const store = await open({ dataDir: './events' });
+ * await store.client.produce({ namespace: '/orders/7', data: { total: 42 } });
+ * await store.close();
+ */
+export function open(options: OpenOptions): Promise<Store> {
+  return openIn(HOST, options);
+}
+
+/** @internal Tests replace parts of the environment. */
+export async function openIn(environment: NodeEnvironment, options: OpenOptions): Promise<Store> {
+  const config = await configOf(options);
+  const bindsPort = options.port !== undefined;
+  const openVolume: NodeEnvironment['openVolume'] = async (...parts) => {
+    const volume = await environment.openVolume(...parts);
+    if (bindsPort || volume.directory.isAlone) return volume;
+    await volume.directory.close();
+    throw invalidArgument(`${config.dataDirectory} belongs to a cluster with other members; set port`);
+  };
+  const node = await GuestNode.start(config, { ...environment, bindsPort, openVolume }).catch((cause: unknown) => {
+    const { code, message } = toFlotillaError(cause);
+    const isBadPath = BAD_PATH_CODES.includes(Reflect.get(new Object(cause), 'code'));
+    throw new FlotillaError(
+      isBadPath ? 'INVALID_ARGUMENT' : code,
+      `cannot open the store: ${withOptionNames(message)}`,
+      { cause },
+    );
+  });
+  const waitMs = config.peerAddresses.length === 0 && node.supervisor.isAlone ? READY_WAIT_MS : 0;
+  const untilMs = performance.now() + waitMs;
+  while (node.failure === undefined && !node.isReady && performance.now() < untilMs) await sleep(1);
+  if (node.failure === undefined) return storeOf(node, bindsPort);
+  await node.released;
+  throw node.failure;
+}
+
+function storeOf(node: GuestNode, bindsPort: boolean): Store {
+  const { address } = node.supervisor;
+  const clients = new LocalClients(channelOf(node, bindsPort));
+  const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
+  const closed = node.released.then(() => {
+    if (node.failure === undefined) return;
+    // Connections to other members would keep working.
+    if (!node.supervisor.isAlone) void clients.close();
+    throw node.failure;
+  });
+  closed.catch(() => undefined);
+  let closing: Promise<void> | undefined;
+  const close = (): Promise<void> => {
+    closing ??= clients.close().then(() => node.stop());
+    return closing;
+  };
+  return {
+    client: connect(),
+    address: bindsPort ? address : undefined,
+    closed,
+    connect,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+/** Clients call this node in process, and other members over the network with the node's credentials. */
+function channelOf(node: GuestNode, bindsPort: boolean): ChannelSecurity {
+  const { supervisor } = node;
+  const { address: own, channel = NO_SECURITY } = supervisor;
+  const target = (): GuestNode['server'] | FlotillaError =>
+    node.failure === undefined
+      ? node.server
+      : new FlotillaError('STORE_CLOSED', `the store stopped after a fatal error: ${node.failure.message}`);
+  // A single node may still be listed under the address that it had before.
+  const isLocal = (address: string): boolean =>
+    address === own ||
+    !bindsPort ||
+    address === supervisor.node?.addressOf(supervisor.actor) ||
+    node.failure !== undefined;
+  return {
+    headers: {},
+    route: (address) =>
+      isLocal(address) ? localChannel({ from: 'in-process', address, target }) : channelPartsOf(channel),
+  };
+}

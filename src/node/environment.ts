@@ -1,0 +1,19 @@
+import { type Clock, systemClock } from '../raft-group/index.js';
+import type { ChannelSecurity } from '../rpc/index.js';
+import type { Logging } from '../telemetry/index.js';
+import type { ServerConfig } from './config/index.js';
+import { openHostVolume, type Volume } from './volume.js';
+
+/** The clocks, disk and network that a node runs on. */
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  readonly openVolume: (config: ServerConfig, logging: Logging) => Promise<Volume>;
+  /** If false, the gRPC services are only available in this process. */
+  readonly bindsPort: boolean;
+  /** Replaces the network for calls to other nodes. */
+  readonly channel?: ChannelSecurity;
+  /** The pause between attempts to form the cluster. */
+  readonly formationRoundMs?: number;
+}
+
+export const HOST: NodeEnvironment = { clock: systemClock, openVolume: openHostVolume, bindsPort: true };

@@ -1,0 +1,23 @@
+import type { ChannelSecurity } from '../rpc/index.js';
+import type { LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
+import type { Logging, Metrics } from '../telemetry/index.js';
+import type { VersionRange } from '../wire/index.js';
+import type { ServerConfig } from './config/index.js';
+import type { NodeEnvironment } from './environment.js';
+import type { NodeSecurity } from './node-security.js';
+
+export interface NodeParts {
+  readonly config: ServerConfig;
+  readonly environment: NodeEnvironment;
+  readonly logging: Logging;
+  readonly metrics: Metrics;
+  readonly directory: NodeDirectory;
+  readonly storage: LevelStorage;
+  readonly space: SpaceGuard;
+  /** Undefined if the cluster has no key. */
+  readonly security: NodeSecurity | undefined;
+  /** How the node connects to other nodes. Undefined means plain TCP. */
+  readonly channel: ChannelSecurity | undefined;
+  /** The supported cluster versions. Default: `SPOKEN_VERSIONS`; tests simulate older nodes. */
+  readonly versions?: VersionRange;
+}

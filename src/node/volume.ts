@@ -1,0 +1,57 @@
+import { LIMITS } from '../base/index.js';
+import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../migrate/index.js';
+import {
+  type Ballast,
+  BallastFile,
+  ballastedDisk,
+  type Disk,
+  diskSpaceOf,
+  type NodeDirectory,
+  nodeDisk,
+  nodePathOf,
+  openNodeDirectory,
+} from '../storage/index.js';
+import type { Logging } from '../telemetry/index.js';
+import type { ServerConfig } from './config/index.js';
+
+/** A node's locked directory and the disk that holds it. */
+export interface Volume {
+  readonly directory: NodeDirectory;
+  readonly disk: Disk;
+  readonly ballast: Ballast;
+  readonly segmentBytes: number;
+}
+
+/** Locks the node's directory on the host, and migrates it if an earlier release wrote it. */
+export async function openHostVolume(config: ServerConfig, logging: Logging): Promise<Volume> {
+  const { dataDirectory: dataDir, actor, peerAddresses } = config;
+  const logger = logging.logger('storage');
+  const onUsed = (): void =>
+    logger.warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');
+  const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed });
+  const disk = ballastedDisk(nodeDisk, ballast);
+  const prepare = async (path: string): Promise<void> => {
+    await requireKnownFormats(path);
+    await migrateDirectory({
+      path,
+      actor,
+      logger,
+      beforeCommit: (cluster) => requireLegacyPeersStopped(cluster, peerAddresses),
+    });
+  };
+  const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
+    openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0, ballasted: disk, prepare }),
+  );
+  try {
+    return { directory, disk, ballast, segmentBytes: await segmentBytesFor(directory.path, config.segmentBytes) };
+  } catch (error) {
+    await directory.close();
+    throw error;
+  }
+}
+
+/** Opening a segment needs space for a copy of it, so a small disk gets smaller segments. */
+async function segmentBytesFor(path: string, configured: number): Promise<number> {
+  const { totalBytes } = await diskSpaceOf(path);
+  return Math.min(configured, Math.max(LIMITS.segmentBytesMin, Math.floor(totalBytes / LIMITS.segmentsPerDisk)));
+}

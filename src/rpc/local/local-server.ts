@@ -1,0 +1,81 @@
+import type { Metadata } from '@grpc/grpc-js';
+import { ByteBudget, FlotillaError, LIMITS, present, unrestricted } from '../../base/index.js';
+import { CallPace } from '../call-pace.js';
+import { CLUSTER_HEADER } from '../cluster-pin.js';
+import { UnsentResponses } from '../flow-control.js';
+import type { Nesting } from '../inbound.js';
+import type { CallPipe } from './call-pipe.js';
+import { LocalCall, type LocalMethod } from './local-call.js';
+
+const HOST_PROCESS = unrestricted('the host process');
+
+interface IncomingCall {
+  readonly path: string;
+  readonly metadata: Metadata;
+  /** Stands in for the caller's IP address and port. */
+  readonly from: string;
+  readonly sentAfterMs: number;
+}
+
+/** Serves the methods of an `RpcServer` to its own process. Such callers own the data, so they have all permissions. */
+export class LocalServer {
+  /** Increases whenever a message is delivered. */
+  traffic = 0;
+  isClosed = false;
+  private readonly clusterId: () => string | undefined;
+  private readonly methods = new Map<string, LocalMethod>();
+  private readonly calls = new Set<LocalCall>();
+  private readonly unsent = new UnsentResponses(LIMITS.unsentBytesPerCaller);
+  private readonly inbound = new ByteBudget(LIMITS.inboundBytesPerCaller);
+  private readonly pace = new CallPace();
+  /** Includes multiplexed calls. */
+  private inFlight = 0;
+
+  constructor(clusterId: () => string | undefined = () => undefined) {
+    this.clusterId = clusterId;
+  }
+
+  add(method: LocalMethod): void {
+    this.methods.set(method.path, method);
+  }
+
+  /** Starts the handler of a call. Throws TOO_MANY_REQUESTS. */
+  accept(pipe: CallPipe, { path, metadata, from, sentAfterMs }: IncomingCall): void {
+    const method = present(this.methods.get(path), `${path} has no handler`);
+    const end = this.begin();
+    const clusterId = this.clusterId();
+    const headers = clusterId === undefined ? {} : { [CLUSTER_HEADER]: clusterId };
+    const caller = { address: from, ...HOST_PROCESS };
+    const nesting: Nesting = {
+      inbound: this.inbound,
+      begin: () => this.begin(),
+      paced: (step) => this.pace.enqueue(pipe, step),
+    };
+    const call = new LocalCall({ method, pipe, metadata, caller, headers, nesting, sentAfterMs, unsent: this.unsent });
+    this.calls.add(call);
+    pipe.onTraffic = () => void this.traffic++;
+    pipe.onClosed = (isAnswered) => {
+      end();
+      this.calls.delete(call);
+      call.closed(isAnswered);
+    };
+    void call.run();
+  }
+
+  /** Cuts off the open calls of the selected callers. */
+  disconnect(reason: string, isSelected: (from: string) => boolean): void {
+    for (const call of this.calls) if (isSelected(call.peer)) call.cut(reason);
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.disconnect('the node has stopped', () => true);
+  }
+
+  private begin(): () => void {
+    if (this.inFlight >= LIMITS.calls)
+      throw new FlotillaError('TOO_MANY_REQUESTS', `this process has ${LIMITS.calls} calls in flight; try again`);
+    this.inFlight++;
+    return () => void this.inFlight--;
+  }
+}

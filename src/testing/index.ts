@@ -1,0 +1,68 @@
+// The declarations of this file are published as they are, so its exported types may only refer to the client.
+import type { ClientOptions, FlotillaClient } from '../client/index.js';
+import { MemoryCluster } from './memory-cluster.js';
+
+export interface TestClusterOptions {
+  /** The number of nodes, from 1 to 9. Their actor ids start at 1. Default: 1. */
+  readonly nodes?: number | undefined;
+  /** Options of `flotilla serve` by their long names, such as `{ log: 'debug' }`. */
+  readonly flags?: Readonly<Record<string, string | number | boolean | readonly string[]>> | undefined;
+}
+
+/**
+ * A cluster in memory. Its asynchronous methods run in call order. Those that cause or repair a fault resolve once
+ * every stream that still has a majority has a leader.
+ */
+export interface TestCluster extends AsyncDisposable {
+  /** A client for the stream `default`. */
+  readonly client: FlotillaClient;
+  /** Creates another client, which closes with the cluster. */
+  connect(options?: Omit<ClientOptions, 'hosts' | 'ca' | 'apiKey' | 'token' | 'identity'>): FlotillaClient;
+  /** The actor id of a stream's leader, or undefined if no leader can reach a majority. Default: `default`. */
+  leader(stream?: string): number | undefined;
+  /** Stops a node without warning. It keeps its data. */
+  kill(actorId: number): Promise<void>;
+  /** Starts a node again with its data. A running node is killed first. */
+  restart(actorId: number): Promise<void>;
+  /** Separates these nodes from all others. They still reach each other, and clients reach every running node. */
+  partition(actorIds: readonly number[]): Promise<void>;
+  /** Removes all partitions. */
+  heal(): Promise<void>;
+  /**
+   * Moves the cluster's time forward, and runs the retries, acknowledgement timeouts, scheduled deliveries and
+   * retention that become due, in order. `Date.now()` and your own timers are not affected.
+   * @example
+   * await cluster.advanceTime(24 * 60 * 60 * 1000);
+   */
+  advanceTime(ms: number): Promise<void>;
+  /** The cluster's time in Unix milliseconds: the real time plus all advances. */
+  now(): number;
+  /** Closes the clients and discards the data. It can be called repeatedly. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts real nodes on an in-memory disk and network, and resolves when they are ready.
+ *
+ * @example
+ * const cluster = await createTestCluster({ nodes: 3 });
+ * await cluster.kill(1);
+ * await cluster.client.produce({ namespace: '/orders/7' });
+ * await cluster.close();
+ */
+export async function createTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  const cluster = await MemoryCluster.start(options);
+  return {
+    client: cluster.connect(),
+    connect: (settings) => cluster.connect(settings),
+    leader: (stream) => cluster.leader(stream),
+    kill: (actorId) => cluster.kill(actorId),
+    restart: (actorId) => cluster.restart(actorId),
+    partition: (actorIds) => cluster.partition(actorIds),
+    heal: () => cluster.heal(),
+    advanceTime: (ms) => cluster.advanceTime(ms),
+    now: () => cluster.now(),
+    close: () => cluster.close(),
+    [Symbol.asyncDispose]: () => cluster.close(),
+  };
+}

@@ -1,0 +1,152 @@
+import { inspect } from 'node:util';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import type { FlotillaClient } from '../client/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
+import { type ConnectOptions, guestConfig, LocalClients, requireKnownKeys } from '../node/embedded/index.js';
+import { MemoryHost } from './memory-host.js';
+import { MemoryNetwork } from './memory-network.js';
+import { hasMajority } from './stability.js';
+import { Timeline } from './timeline.js';
+
+const NODES_MAX = 9;
+
+interface MemoryClusterOptions {
+  readonly nodes?: number | undefined;
+  readonly flags?: Readonly<Record<string, unknown>> | undefined;
+}
+
+/** Implements `TestCluster`. */
+export class MemoryCluster {
+  private readonly network: MemoryNetwork;
+  private readonly timeline: Timeline;
+  private readonly clients: LocalClients;
+  private lastChange: Promise<unknown> = Promise.resolve();
+  private closing: Promise<void> | undefined;
+
+  private constructor(hosts: readonly MemoryHost[]) {
+    this.network = new MemoryNetwork(hosts);
+    this.timeline = new Timeline(this.network);
+    this.clients = new LocalClients(this.network.channelOf());
+  }
+
+  static async start(options: MemoryClusterOptions): Promise<MemoryCluster> {
+    requireRealTimers();
+    const hosts = await hostsOf(options);
+    const cluster = new MemoryCluster(hosts);
+    try {
+      for (const host of hosts) await cluster.boot(host);
+      await cluster.timeline.stabilize();
+    } catch (error) {
+      await cluster.close();
+      throw error;
+    }
+    return cluster;
+  }
+
+  connect(options?: ConnectOptions): FlotillaClient {
+    const leader = this.leader();
+    const hosts = this.network.hosts.toSorted((a, b) => Number(b.actor === leader) - Number(a.actor === leader));
+    const addresses = hosts.map(({ address }) => address);
+    return this.clients.connect(addresses, options);
+  }
+
+  leader(stream = DEFAULT_STREAM): number | undefined {
+    if (typeof stream !== 'string') throw invalidArgument('stream: must be a string');
+    return this.network.hosts.find((host) => {
+      const group = host.node?.member?.replication.streamNamed(stream)?.group;
+      return group?.role === 'leader' && hasMajority(group, this.network.sideOf(host));
+    })?.actor;
+  }
+
+  now(): number {
+    return this.timeline.streamClock.utcMs();
+  }
+
+  async kill(actorId: number): Promise<void> {
+    const host = this.hostOf(actorId);
+    await this.change(() => host.kill());
+  }
+
+  async restart(actorId: number): Promise<void> {
+    const host = this.hostOf(actorId);
+    await this.change(() => host.kill().then(() => this.boot(host)));
+  }
+
+  async partition(actorIds: readonly number[]): Promise<void> {
+    if (!Array.isArray(actorIds)) throw invalidArgument('actorIds: must be an array of actor ids, such as [1]');
+    const hosts = Array.from(actorIds, (actorId) => this.hostOf(actorId));
+    await this.change(() => this.network.partition(hosts));
+  }
+
+  async heal(): Promise<void> {
+    await this.change(() => this.network.heal());
+  }
+
+  async advanceTime(ms: number): Promise<void> {
+    if (typeof ms !== 'number' || !(ms >= 0 && ms <= LIMITS.delayMsMax))
+      throw invalidArgument(`ms: ${inspect(ms)} is not a number from 0 to ${LIMITS.delayMsMax}`);
+    await this.change(() => this.timeline.advance(ms));
+  }
+
+  close(): Promise<void> {
+    this.closing ??= this.shutDown();
+    return this.closing;
+  }
+
+  private async shutDown(): Promise<void> {
+    const { clients, network, timeline } = this;
+    timeline.interrupt();
+    await this.lastChange;
+    const closed = clients.close();
+    // Appends that cannot commit, for lack of a majority, are rejected instead of waiting for their timeout.
+    await timeline.idle();
+    network.close();
+    await Promise.all([closed, ...network.hosts.map((host) => host.kill())]);
+    timeline.stop();
+  }
+
+  private boot(host: MemoryHost): Promise<void> {
+    return host.start(this.timeline.raftClock, this.network.channelOf(host));
+  }
+
+  private change(apply: () => unknown): Promise<void> {
+    if (this.closing !== undefined) throw new FlotillaError('STORE_CLOSED', 'the test cluster is closed');
+    requireRealTimers();
+    const change = this.lastChange.then(apply).then(() => this.timeline.stabilize());
+    this.lastChange = change.catch(() => undefined);
+    return change;
+  }
+
+  private hostOf(actorId: unknown): MemoryHost {
+    const { hosts } = this.network;
+    const host = hosts.find(({ actor }) => actor === actorId);
+    if (host !== undefined) return host;
+    throw invalidArgument(`actorId: ${inspect(actorId)} is not a node of this cluster; use 1 to ${hosts.length}`);
+  }
+}
+
+async function hostsOf(options: MemoryClusterOptions): Promise<MemoryHost[]> {
+  requireKnownKeys(options, ['nodes', 'flags'], 'options');
+  const { nodes = 1, flags } = options;
+  if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
+    throw invalidArgument(`nodes: ${inspect(nodes)} is not a whole number from 1 to ${NODES_MAX}`);
+  const addresses = Array.from({ length: nodes }, (_, index) => `node-${index + 1}.invalid:3000`);
+  const configs = addresses.map((advertise, index) =>
+    guestConfig(flags, {
+      advertise,
+      port: 0,
+      threads: 0,
+      'actor-id': index + 1,
+      'peer-addr': addresses.filter((other) => other !== advertise),
+      // In-process callers are not rate limited.
+      'rate-limit': undefined,
+    }),
+  );
+  return (await Promise.all(configs)).map((config) => new MemoryHost(config));
+}
+
+/** The fake timers of Jest, Vitest and Sinon have a `clock` property. With them, every call would hang. */
+function requireRealTimers(): void {
+  if ('clock' in setTimeout || 'clock' in setImmediate)
+    throw invalidArgument('a test cluster needs real timers; turn off fake timers and use cluster.advanceTime()');
+}

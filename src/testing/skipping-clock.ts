@@ -1,0 +1,86 @@
+import { MinHeap } from '../base/index.js';
+import { type Clock, systemClock, type Timer } from '../raft-group/index.js';
+
+interface Alarm {
+  readonly dueMs: number;
+  /** Undefined once it is cancelled. */
+  run: (() => void) | undefined;
+}
+
+interface SkippingClockOptions {
+  /** It also provides the time of day. */
+  readonly streamClock?: Clock;
+  /** The clock stops while a timer is this late, so it does not count time in which the process is blocked. */
+  readonly latenessMs?: number;
+}
+
+/** A clock that runs in real time and can also skip ahead. */
+export class SkippingClock implements Clock {
+  readonly isExact = true;
+  readonly streamClock: Clock | undefined;
+  private readonly options: SkippingClockOptions;
+  private readonly alarms = new MinHeap<Alarm>((one, other) => one.dueMs - other.dueMs);
+  private readonly originMs = Date.now() - performance.now();
+  private offsetMs = 0;
+  private timer: Timer | undefined;
+
+  constructor(options: SkippingClockOptions = {}) {
+    this.options = options;
+    this.streamClock = options.streamClock;
+  }
+
+  /** The time until the next timer is due, or Infinity. */
+  get idleMs(): number {
+    return Math.max(0, this.nextMs - this.nowMs());
+  }
+
+  nowMs(): number {
+    const { latenessMs = Number.POSITIVE_INFINITY } = this.options;
+    const realMs = performance.now();
+    this.offsetMs = Math.min(this.offsetMs, this.nextMs + latenessMs - realMs);
+    return realMs + this.offsetMs;
+  }
+
+  utcMs(): number {
+    return this.streamClock?.utcMs() ?? Math.floor(this.originMs + this.nowMs());
+  }
+
+  after(delayMs: number, run: () => void): Timer {
+    const alarm: Alarm = { dueMs: this.nowMs() + Math.max(1, delayMs), run };
+    this.alarms.push(alarm);
+    if (this.alarms.least === alarm) this.arm();
+    return {
+      cancel: () => {
+        alarm.run = undefined;
+      },
+    };
+  }
+
+  soon(run: () => void): void {
+    setImmediate(run);
+  }
+
+  /** Moves forward and runs the timers that are due. */
+  skip(ms: number): void {
+    this.offsetMs += ms;
+    const nowMs = this.nowMs();
+    while (this.nextMs <= nowMs) this.alarms.pop()?.run?.();
+    this.arm();
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+  }
+
+  private get nextMs(): number {
+    const { alarms } = this;
+    while (alarms.least !== undefined && alarms.least.run === undefined) alarms.pop();
+    return alarms.least?.dueMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  private arm(): void {
+    this.stop();
+    const { idleMs } = this;
+    if (Number.isFinite(idleMs)) this.timer = systemClock.after(Math.ceil(idleMs), () => this.skip(0));
+  }
+}

@@ -1,0 +1,148 @@
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError, LIMITS } from '../base/index.js';
+import type { MemoryNetwork } from './memory-network.js';
+import { SkippingClock } from './skipping-clock.js';
+import { isStable } from './stability.js';
+
+/** The cluster is idle after this many turns of the event loop without disk or network activity. */
+const QUIET_TURNS = 8;
+/** An application may produce continuously, so each wait for an idle cluster is limited. */
+const BUSY_TURNS = 1000;
+const BUSY_TURNS_IN_ELECTION = 40;
+/** The real time that handlers get to settle a delivery before the clock moves on without them. */
+const HANDLER_WAIT_MS = 500;
+/** After this many steps that append nothing, only periodic checks are running, and the steps grow. */
+const EXACT_STEPS = 200;
+const COMMIT_ROUNDS = 6;
+const RECONNECT_ROUNDS = 6;
+const STABLE_WAIT_MS = 20_000;
+
+/**
+ * The two clocks of a test cluster. Skipping days on the stream clock costs no heartbeats and causes no elections. The
+ * Raft clock skips only while the cluster waits for an election.
+ */
+export class Timeline {
+  readonly streamClock = new SkippingClock();
+  readonly raftClock = new SkippingClock({ streamClock: this.streamClock, latenessMs: 20 });
+  private readonly network: MemoryNetwork;
+  /** The value of `records` when a wait for handlers last timed out. */
+  private stuckAt: number | undefined;
+  /** Halves with each timeout in one advance, because a hung handler blocks every redelivery too. */
+  private handlerWaitMs = HANDLER_WAIT_MS;
+  private isInterrupted = false;
+
+  constructor(network: MemoryNetwork) {
+    this.network = network;
+  }
+
+  /** Resolves once every Raft group that has a majority has a leader. */
+  async stabilize(): Promise<void> {
+    const { network, raftClock } = this;
+    const untilMs = performance.now() + STABLE_WAIT_MS;
+    for (const { node } of network.hosts) node?.member?.links.redial();
+    while (!this.isInterrupted) {
+      await this.quiet(BUSY_TURNS_IN_ELECTION);
+      for (const { node } of network.hosts) if (node?.failure !== undefined) throw node.failure;
+      if (isStable(network)) return;
+      if (performance.now() > untilMs)
+        throw new FlotillaError('NO_LEADER', `the test cluster did not elect its leaders within ${STABLE_WAIT_MS} ms`);
+      raftClock.skip(Math.min(raftClock.idleMs, LIMITS.leaderCheckMs));
+      // Formation and readiness use real timers.
+      await sleep(1);
+    }
+  }
+
+  /** Skips from timer to timer, and lets the cluster and its consumers react to each. */
+  async advance(ms: number): Promise<void> {
+    const { streamClock } = this;
+    let quiet = { records: -1, steps: 0, ms: 0 };
+    this.handlerWaitMs = HANDLER_WAIT_MS;
+    await this.awaitReconnects();
+    await this.settle();
+    for (let leftMs = ms; leftMs > 0 && !this.isInterrupted; ) {
+      const { records } = this;
+      if (records !== quiet.records) quiet = { records, steps: 0, ms: 0 };
+      const leastMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
+      const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, leastMs)));
+      leftMs -= stepMs;
+      quiet.ms += stepMs;
+      streamClock.skip(stepMs);
+      await this.settle();
+    }
+    // A timer for the very end of the period may have been rounded up.
+    await sleep(2);
+    streamClock.skip(0);
+    await this.settle();
+  }
+
+  /** Resolves when the work in progress is done. That includes commit notices, which leaders send after a delay. */
+  async idle(): Promise<void> {
+    await this.quiet(BUSY_TURNS);
+    for (let round = 0; round < COMMIT_ROUNDS && this.awaitsCommit; round++) {
+      this.raftClock.skip(LIMITS.commitNoticeMs);
+      await this.quiet(BUSY_TURNS);
+    }
+  }
+
+  private async quiet(turnsMax: number): Promise<void> {
+    for (let turns = 0, quiet = 0; quiet < QUIET_TURNS && turns < turnsMax; turns++) {
+      const before = this.activity;
+      await nextTurn();
+      quiet = this.activity === before ? quiet + 1 : 0;
+    }
+  }
+
+  /** Ends current and future waits. */
+  interrupt(): void {
+    this.isInterrupted = true;
+  }
+
+  stop(): void {
+    this.streamClock.stop();
+    this.raftClock.stop();
+  }
+
+  /** Clients back off in real time, and a worker must not miss the skipped period because of that. */
+  private async awaitReconnects(): Promise<void> {
+    for (let round = 0; round < RECONNECT_ROUNDS && !this.isInterrupted; round++) {
+      await this.idle();
+      if (!this.network.hasInterruptedClient) return;
+      this.network.hasInterruptedClient = false;
+      await sleep(LIMITS.clientBackoffMaxMs + 1);
+    }
+  }
+
+  /** Also waits for running handlers, whose leases would otherwise expire in the next step. */
+  private async settle(): Promise<void> {
+    let wait = { records: -1, untilMs: 0 };
+    const limitMs = performance.now() + 10 * this.handlerWaitMs;
+    for (await this.idle(); this.hasDeliveries && this.records !== this.stuckAt; await this.idle()) {
+      const [records, nowMs] = [this.records, performance.now()];
+      if (records !== wait.records) wait = { records, untilMs: nowMs + this.handlerWaitMs };
+      if (this.isInterrupted || nowMs > Math.min(wait.untilMs, limitMs)) {
+        this.stuckAt = records;
+        this.handlerWaitMs /= 2;
+        return;
+      }
+      await sleep(1);
+    }
+  }
+
+  private get activity(): number {
+    return this.network.hosts.reduce((sum, { activity }) => sum + activity, 0);
+  }
+
+  /** Changes whenever a record is appended to any stream. */
+  private get records(): number {
+    return this.network.hosts.flatMap(({ streams }) => streams).reduce((sum, { group }) => sum + group.tail.index, 0);
+  }
+
+  private get awaitsCommit(): boolean {
+    const replicas = this.network.hosts.flatMap(({ streams }) => streams);
+    return replicas.some(({ group }) => group.role === 'follower' && group.commitIndex < group.tail.index);
+  }
+
+  private get hasDeliveries(): boolean {
+    return this.network.hosts.some(({ streams }) => streams.some(({ consumers }) => consumers.hasDeliveries));
+  }
+}

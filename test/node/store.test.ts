@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { FlotillaClient, FlotillaError } from '../../src/client/index.js';
+import { openIn } from '../../src/node/embedded/store.js';
+import { HOST } from '../../src/node/environment.js';
+import { open, type Store } from '../../src/node/index.js';
+import { FailingDisk } from '../storage/failing-disk.js';
+import { textsOf } from '../support/in-memory.js';
+import { withCluster } from '../support/processes/cluster.js';
+import { CommandProcess, ROOT } from '../support/processes/command-process.js';
+import { scaled } from '../support/scale.js';
+
+const scratch = mkdtempSync(join(tmpdir(), 'flotilla-store-'));
+after(() => rmSync(scratch, { recursive: true, force: true }));
+const newDirectory = (): string => mkdtempSync(join(scratch, 'data-'));
+const write = ({ client }: Pick<Store, 'client'>, data: string) => client.produce({ namespace: '/a', data });
+
+function openOn(disk: FailingDisk, dataDir: string): Promise<Store> {
+  return openIn(
+    { ...HOST, openVolume: async (...parts) => ({ ...(await HOST.openVolume(...parts)), disk }) },
+    { dataDir },
+  );
+}
+
+test('two stores are independent, and closing one completes its appends and ends its tails and workers', async () => {
+  const dataDir = newDirectory();
+  const store = await open({ dataDir });
+  await using other = await open({ dataDir: newDirectory() });
+  const running = [
+    textsOf(store.connect().forStream('default').tail()),
+    store.client.group('workers').run(() => undefined),
+  ];
+  const cancelled = running.map((call) => assert.rejects(call, { code: 'CANCELLED' }));
+  await write(store, 'first');
+  await Promise.all([write(store, 'pending'), store.close(), store.close(), store.closed, ...cancelled]);
+  await write(other, 'other');
+  await using reopened = await open({ dataDir });
+  assert.deepEqual(await textsOf(reopened.client.read()), ['first', 'pending']);
+  assert.deepEqual(await textsOf(other.client.read()), ['other']);
+});
+
+test(
+  'a store and a server can use one directory in turn, but not together',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const { dataDir } = cluster;
+    await using store = await open({ dataDir });
+    symlinkSync(dataDir, join(scratch, 'link'));
+    for (const path of [dataDir, join(scratch, 'link')])
+      await assert.rejects(open({ dataDir: path }), { code: 'INVALID_ARGUMENT', message: /already running.*dataDir/ });
+    // The rejected attempts must not have released the lock.
+    const server = new CommandProcess(process.execPath, [join(ROOT, 'cli/flotilla.cjs'), '-p', '0', '-d', dataDir]);
+    assert.match((await server.result()).stderr, /already running/);
+    await write(store, 'embedded');
+    await store.close();
+    await cluster.start();
+    await write({ client: cluster.client() }, 'served');
+    await cluster.node(1).kill();
+    await using reopened = await open({ dataDir });
+    await write(reopened, 'again');
+    assert.deepEqual(await textsOf(reopened.client.read()), ['embedded', 'served', 'again']);
+  }),
+);
+
+test(
+  'stores with peers form a secured cluster that survives the loss of one',
+  withCluster({ nodes: 3 }, async (plan, context) => {
+    const { dataDir, nodes } = plan;
+    const shared = {
+      dataDir,
+      peers: nodes.map(({ address }) => address),
+      flags: { 'cluster-key': plan.newKey('key').path },
+    };
+    const stores: Store[] = [];
+    context.after(() => Promise.all(stores.map((store) => store.close())));
+    for (const { port, actor } of nodes) stores.push(await open({ ...shared, port, actorId: actor }));
+    for (const store of stores) await write(store, 'three');
+    await stores.shift()?.close();
+    for (const store of stores) await write(store, 'two');
+    for (const { client } of stores)
+      assert.equal((await textsOf(client.read({ consistency: 'confirmed' }))).join(), 'three,three,three,two,two');
+    await assert.rejects(open({ dataDir }), /other members; set port/);
+    await Promise.all(stores.map((store) => store.close()));
+  }),
+);
+
+test('a port serves other clients, and a port in use leaves the directory unlocked', async () => {
+  await using store = await open({ dataDir: newDirectory(), port: 0 });
+  const { address = '' } = store;
+  await using client = new FlotillaClient({ hosts: address });
+  assert.equal((await store.client.get((await write({ client }, 'remote')).id)).text(), 'remote');
+  const dataDir = newDirectory();
+  await assert.rejects(open({ dataDir, port: Number(address.split(':')[1]) }), /using the port/);
+  await using second = await open({ dataDir });
+  assert.equal(second.address, undefined);
+});
+
+test('a disk error rejects pending calls and closed, and the directory opens again', async () => {
+  const [disk, dataDir] = [new FailingDisk(Number.POSITIVE_INFINITY), newDirectory()];
+  await using store = await openOn(disk, dataDir);
+  const { client } = store;
+  const closed = { code: 'STORE_CLOSED', message: /fatal error: a write failed/ };
+  const group = client.group('workers', { glob: '/none' });
+  await group.create();
+  const ended = [textsOf(client.tail()), group.run(() => undefined)].map((call) => assert.rejects(call, closed));
+  await write(store, 'kept');
+  disk.changesLeft = 0;
+  await assert.rejects(write(store, 'lost'), (error: FlotillaError) => error.uncertain || error.code === closed.code);
+  await Promise.all(ended);
+  await assert.rejects(write(store, 'late'), closed);
+  await assert.rejects(client.streams(), closed);
+  await assert.rejects(store.closed, { code: 'INTERNAL', message: /a write failed/ });
+  await using reopened = await open({ dataDir });
+  assert.deepEqual(await textsOf(reopened.client.read()), ['kept']);
+});
+
+test('a disk that fails at any moment throws nothing into the process and loses no acknowledged event', async () => {
+  for (let changes = 0, disk = new FailingDisk(0); disk.changesLeft <= 0; changes += scaled(19, 1)) {
+    const dataDir = newDirectory();
+    const ids: string[] = [];
+    disk = new FailingDisk(changes);
+    try {
+      await using store = await openOn(disk, dataDir);
+      ids.push((await write(store, 'kept')).id);
+      await store.client.produce({ namespace: '/b', delayMs: 1 });
+      for await (const { event } of store.client.group('workers')) if (event.namespace === '/b') break;
+      await store.client.createStream('other');
+    } catch (error) {
+      assert.ok(error instanceof FlotillaError, String(error));
+    }
+    await using reopened = await open({ dataDir });
+    for (const id of ids) assert.equal((await reopened.client.get(id)).text(), 'kept');
+  }
+});
+
+test('invalid options are rejected by name', async () => {
+  const dataDir = join(scratch, 'file');
+  writeFileSync(dataDir, '');
+  for (const [options, message] of [
+    [undefined, /^options: must be an object/],
+    [{}, /^dataDir: /],
+    [{ dataDir: '' }, /^dataDir: is empty/],
+    [{ dataDir }, /not a directory/],
+    [{ dataDir, peer: [] }, /"peer" is not supported/],
+    [{ dataDir, port: 70_000 }, /^port: /],
+    [{ dataDir, actorId: 1, peers: ['127.0.0.1:1'] }, /^peers: .*set port/],
+    [{ dataDir, port: 0, peers: ['127.0.0.1:1'] }, /^peers: .*add actorId/],
+    [{ dataDir, flags: { 'watchdog-timeout': '1s' } }, /"watchdog-timeout" is not supported/],
+    [{ dataDir, flags: { 'max-age': 'soon' } }, /^flags\['max-age'\]: /],
+  ] as const)
+    await assert.rejects(open(options as never), { code: 'INVALID_ARGUMENT', message });
+});

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ConsumerGroup, Delivery } from '../../src/client/index.js';
+import { createTestCluster } from '../../src/testing/index.js';
+import { Receiver } from '../support/clients/receiver.js';
+import { textsOf } from '../support/in-memory.js';
+
+const HOUR = 3_600_000;
+const DAY = 24 * HOUR;
+
+/** Runs a worker until its cluster closes. */
+function work(group: ConsumerGroup, handler: (delivery: Delivery) => unknown): void {
+  void assert.rejects(group.run(handler, { onFailure: () => undefined, stopTimeoutMs: 1 }), { code: 'CANCELLED' });
+}
+
+for (const nodes of [1, 3]) {
+  test(`a schedule of a year is delivered on time, without an election (${nodes} nodes)`, async () => {
+    await using cluster = await createTestCluster({ nodes });
+    const { client } = cluster;
+    const terms = async () => (await client.status()).map(({ term }) => term);
+    const before = await terms();
+    const seen: string[] = [];
+    work(client.group('mailer'), ({ event }) => seen.push(event.text()));
+    await client.produce({ namespace: '/a', data: 'renew', delayMs: 365 * DAY });
+    await cluster.advanceTime(365 * DAY - HOUR);
+    assert.deepEqual([...seen], []);
+    await cluster.advanceTime(HOUR);
+    assert.deepEqual(seen, ['renew']);
+    assert.deepEqual(await terms(), before);
+    const { timestampMs } = await client.get((await client.produce({ namespace: '/b' })).id);
+    assert.equal(Math.round((timestampMs - Date.now()) / HOUR), 365 * 24);
+  });
+
+  test(`one advance runs a chain of retries until the event is parked (${nodes} nodes)`, async () => {
+    await using cluster = await createTestCluster({ nodes });
+    await cluster.client.createStream('jobs');
+    const client = cluster.connect({ stream: 'jobs' });
+    const group = client.group('failing', { backoffMs: HOUR, backoffMaxMs: HOUR, maxDeliveries: 4 });
+    const attempts: number[] = [];
+    await cluster.connect({ stream: 'jobs' }).produce({ namespace: '/a' });
+    work(group, async ({ attempt }) => {
+      attempts.push(attempt);
+      throw new Error('declined');
+    });
+    await cluster.advanceTime(HOUR / 4);
+    assert.deepEqual(attempts, [1]);
+    await cluster.advanceTime(DAY);
+    assert.deepEqual(attempts, [1, 2, 3, 4]);
+    assert.equal((await group.info()).parked, 1);
+  });
+
+  test(`retention deletes only the expired events, also after a restart (${nodes} nodes)`, async () => {
+    await using cluster = await createTestCluster({ nodes });
+    const { client } = cluster;
+    await client.setStream({ maxAgeMs: 30 * DAY });
+    await client.produce({ namespace: '/a', data: 'old' });
+    await cluster.advanceTime(29 * DAY);
+    await client.produce({ namespace: '/a', data: 'new' });
+    assert.deepEqual(await textsOf(client.read()), ['old', 'new']);
+    await cluster.restart(1);
+    await cluster.advanceTime(DAY + 1000);
+    assert.deepEqual(await textsOf(client.read()), ['new']);
+  });
+}
+
+test('a handler that hangs loses its delivery, and one that waits briefly keeps it', async () => {
+  await using cluster = await createTestCluster();
+  const group = cluster.client.group('slow', { order: 'none' });
+  const attempts: number[] = [];
+  work(group, ({ attempt, signal }) => (attempts.push(attempt) === 1 ? once(signal, 'abort') : sleep(10)));
+  await cluster.client.produce({ namespace: '/a' });
+  await cluster.advanceTime(DAY);
+  assert.deepEqual(attempts, [1, 2]);
+  assert.equal((await group.info()).acknowledged, 1);
+});
+
+test('advancing retries a failed webhook', async (context) => {
+  await using cluster = await createTestCluster({ flags: { 'webhook-allow': '127.0.0.1' } });
+  const receiver = await Receiver.start((_, count) => (count < 3 ? 500 : 204));
+  context.after(() => receiver.stop());
+  await cluster.client.webhook('hook').create({ url: receiver.url });
+  await cluster.client.produce({ namespace: '/a' });
+  await cluster.advanceTime(DAY);
+  assert.ok(receiver.requests.length >= 3);
+});
