@@ -64,6 +64,13 @@ test('a read of an empty stream begins without the id of an end', () => {
   const started = { kind: 'started', incarnation: 'f', endId: undefined, confirmed: true } as const;
   assert.deepEqual(partToProto(started), {
     $case: 'started',
-    value: { incarnation: 'f', endId: '', confirmed: true, firstCounter: 0 },
+    value: {
+      incarnation: 'f',
+      endId: '',
+      confirmed: true,
+      firstCounter: 0,
+      snapshot: undefined,
+      maySaveSnapshot: false,
+    },
   });
 });
