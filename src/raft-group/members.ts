@@ -1,5 +1,5 @@
 import { type ActorId, assert, FlotillaError, LIMITS, type LogIndex, logIndex, type Seat } from '../base/index.js';
-import { type ChangeRefusal, type Configuration, isJoint, type MemberChange, type TermStart } from '../raft/index.js';
+import { type ChangeRefusal, type Configuration, isJoint, type MemberChange, majorityOf, type TermStart } from '../raft/index.js';
 import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './requests/proposals.js';
@@ -37,6 +37,21 @@ export class Members {
   get committed(): Membership {
     const { configurations, commitIndex } = this.parts.core;
     return membershipOf(configurations.asOf(commitIndex).configuration);
+  }
+
+  /**
+   * The number of replicas that certainly held a committed entry when it was committed. The leader commits at the
+   * acknowledgement that completes a majority, so every node can derive this from its log, also for a later retry.
+   */
+  replicasAtCommit(index: LogIndex): number {
+    const { configurations, commitIndex } = this.parts.core;
+    const then = configurations.asOf(index);
+    // Retention has removed the entry's configuration.
+    if (then.index > index) return 1;
+    // Outgoing voters do not count, because the entry may have been committed after they left. A group that has shrunk
+    // since then has fewer copies.
+    const now = configurations.asOf(commitIndex);
+    return majorityOf(Math.min(then.configuration.voters.length, now.configuration.voters.length));
   }
 
   /**

@@ -68,7 +68,7 @@ export const appendRequest = (stream: string): proto.AppendRequest => ({
 });
 
 export const appendResponse = (firstId: string): proto.AppendResponse => ({
-  receipt: { firstId, lastId: '', count: 1, term: 1, logIndex: 2, incarnation: '', deadLetters: [] },
+  receipt: { firstId, lastId: '', count: 1, term: 1, logIndex: 2, replicas: 0, incarnation: '', deadLetters: [] },
 });
 
 export const produceRequest = (requestId: number, body = new Uint8Array(0)): proto.ProduceRequest => ({

@@ -7,6 +7,7 @@ interface ReceiptEntry {
   readonly logIndex: number;
   readonly incarnation: string;
   readonly deadLetters?: readonly number[];
+  readonly replicas?: number | undefined;
 }
 
 /** Confirms that a contiguous batch of events is fsynced on a majority and readable on the responding node. */
@@ -16,6 +17,11 @@ export class Receipt {
   /** Raft term and log index of the entry that holds the events. */
   readonly term: number;
   readonly logIndex: number;
+  /**
+   * The number of replicas that had fsynced the events when they were committed, such as 2 of 3. The others may have
+   * them too. Undefined if a node older than 0.2.0 issued the receipt.
+   */
+  readonly replicas: number | undefined;
   /** The stream's incarnation: 32 hexadecimal digits. */
   readonly incarnation: string;
   /**
@@ -36,6 +42,7 @@ export class Receipt {
     this.count = count;
     this.term = entry.term;
     this.logIndex = entry.logIndex;
+    this.replicas = entry.replicas || undefined;
     this.incarnation = entry.incarnation;
     this.deadLetters = entry.deadLetters ?? [];
     this.retriedAfterUnknown = retriedAfterUnknown;

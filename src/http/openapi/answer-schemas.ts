@@ -47,7 +47,7 @@ export const APPENDED: Schema = {
   anyOf: [
     object(
       { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
-      { deadLetters: listOf(count('zero-based position in the batch')) },
+      { deadLetters: listOf(count('zero-based position in the batch')), replicas: count('number of replicas that had fsynced the batch when it was committed') },
     ),
     object({ nodes: count('number of nodes with a subscriber for the non-durable events') }),
   ],

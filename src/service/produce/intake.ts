@@ -78,6 +78,8 @@ export interface Receipt {
   readonly incarnation: string;
   /** Positions of the events that are kept as dead letters. */
   readonly deadLetters: readonly number[];
+  /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
+  readonly replicas?: number;
 }
 
 /**
@@ -186,6 +188,7 @@ export class Intake {
       logIndex: index,
       incarnation: stream.group.incarnation,
       deadLetters,
+      replicas: stream.group.members.replicasAtCommit(index),
     };
   }
 

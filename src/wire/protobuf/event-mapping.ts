@@ -91,15 +91,16 @@ export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.
 }
 
 /** What a producer holds, with its ids as they are in our own types. */
-interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters'> {
+interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas'> {
   readonly firstId: EventId;
   readonly lastId: EventId;
   readonly deadLetters: readonly number[];
+  readonly replicas?: number;
 }
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
-  const { firstId, lastId, deadLetters } = receipt;
-  return { ...receipt, firstId: formatEventId(firstId), lastId: formatEventId(lastId), deadLetters: [...deadLetters] };
+  const { firstId, lastId, deadLetters, replicas = 0 } = receipt;
+  return { ...receipt, firstId: formatEventId(firstId), lastId: formatEventId(lastId), deadLetters: [...deadLetters], replicas };
 }
 
 /** A stamp on its way to another node; absent for a batch that has none. */

@@ -33,7 +33,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
       return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node said ${told}`)) };
     await told;
     const firstId = `${1000 + (producer?.sequence ?? 0)}.1`;
-    const entry = { term: 1, logIndex: 2, incarnation: INCARNATION };
+    const entry = { term: 1, logIndex: 2, replicas: 0, incarnation: INCARNATION };
     return { $case: 'receipt', value: { firstId, lastId: '', count: packed?.count ?? 0, deadLetters: [], ...entry } };
   };
   // As a node does it: behind one that may go in later, no other is taken in.

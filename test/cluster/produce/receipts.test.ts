@@ -24,7 +24,7 @@ test(
       const tookMs: number[] = [];
       while (tookMs.length < RECEIPTS) {
         const beganMs = performance.now();
-        await client.produce({ namespace: '/receipts' });
+        assert.equal((await client.produce({ namespace: '/receipts' })).replicas, 2);
         tookMs.push(Math.round(performance.now() - beganMs));
       }
       context.diagnostic(`at node ${node.actor}: ${tookMs.join(', ')} ms`);
