@@ -54,7 +54,8 @@ function listCommand(): Command {
   const command = listingCommand('list API keys without their secrets', help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const keys = settings.limited(await withReader(settings, (client) => client.access.keys()));
+    const page = settings.page();
+    const keys = await withReader(settings, (client) => client.access.keys(page));
     if (settings.flag('json')) return await printResult(keys);
     await printResult(accountTable(keys));
   });

@@ -56,7 +56,8 @@ function listCommand(): Command {
   const command = listingCommand('list users', help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const users = settings.limited(await withReader(settings, (client) => client.access.users()));
+    const page = settings.page();
+    const users = await withReader(settings, (client) => client.access.users(page));
     await printResult(settings.flag('json') ? users : accountTable(users));
   });
 }

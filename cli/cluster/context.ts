@@ -1,3 +1,5 @@
+import { pageOf } from '../../src/base/index.js';
+import { addPageOptions } from '../io/options.js';
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { type Contexts, loadContexts } from '../../src/node/config/index.js';
@@ -77,9 +79,9 @@ async function find(name: string): Promise<{ summary: Summary; text: string }> {
 
 function listCommand(): Command {
   const command = subcommand('list', 'list contexts without their secrets; * marks the current one');
-  return command.option('-l, --limit <number>', 'maximum number of entries (0 for no limit)').action(async () => {
+  return addPageOptions(command).action(async () => {
     const settings = new Settings(command);
-    const summaries = settings.limited(summariesOf(await readContexts()));
+    const summaries = pageOf(summariesOf(await readContexts()), settings.page()).items;
     await printResult(settings.flag('json') ? summaries : textOf(summaries));
   });
 }

@@ -7,6 +7,7 @@ import {
   findWord,
   LIMITS,
   messageOf,
+  type PageRequest,
   parseBoolean,
   parseQuantity,
   quantityHint,
@@ -54,11 +55,15 @@ export function clientCommand(name: string, description: string, help: string): 
   return command;
 }
 
-/** The `list` command of a family. Its action passes the items through {@link Settings.limited}. */
+/** The `list` command of a family. Its action reads {@link Settings.page}. */
 export function listingCommand(description: string, help: string): Command {
-  return clientCommand('list', description, help)
-    .option('-l, --limit <number>', 'maximum number of entries (0 for no limit)')
-    .option('--json', 'print a JSON array');
+  return addPageOptions(clientCommand('list', description, help)).option('--json', 'print a JSON array');
+}
+
+export function addPageOptions(command: Command): Command {
+  return command
+    .option('-l, --limit <number>', 'list this many entries, sorted by name (0 for no limit)')
+    .option('--after <name>', 'start after this name');
 }
 
 const CREDENTIALS = ['api-key', 'token', 'cluster-key'] as const;
@@ -152,10 +157,12 @@ export class Settings {
     return findWord(words, text) ?? this.refuse(name, `${JSON.stringify(text)} is not ${expected}`);
   }
 
-  /** The start of a list, up to --limit. FLOTILLA_CLIENT_LIMIT is meant for events, so only the flag counts. */
-  limited<Item>(items: readonly Item[]): readonly Item[] {
-    if (!this.isFlagGiven('limit')) return items;
-    return items.slice(0, this.integer('limit', 0, Number.MAX_SAFE_INTEGER) || undefined);
+  /** The page that a `list` command selects. The variables of these options are meant for events and namespaces. */
+  page(): PageRequest {
+    return {
+      limit: this.isFlagGiven('limit') ? this.integer('limit', 0, Number.MAX_SAFE_INTEGER) : undefined,
+      after: this.isFlagGiven('after') ? this.text('after') : undefined,
+    };
   }
 
   /** Whether the flag itself was given, not only its environment variable. */

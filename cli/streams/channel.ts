@@ -39,7 +39,8 @@ function listCommand(): Command {
   const command = listingCommand("list a stream's channels", help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const channels = settings.limited(await withReader(settings, (client) => client.channels()));
+    const page = settings.page();
+    const channels = await withReader(settings, (client) => client.channels(page));
     if (settings.flag('json')) return await printResult(channels);
     const rows = channels.map((channel) => [channel.name, termsOf(channel).join(' ')]);
     await printResult(tableOf([['CHANNEL', 'FILTER'], ...rows]));

@@ -87,7 +87,8 @@ function listCommand(): Command {
   const command = listingCommand('list streams', help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const streams = settings.limited(await withReader(settings, (client) => client.streams()));
+    const page = settings.page();
+    const streams = await withReader(settings, (client) => client.streams(page));
     if (settings.flag('json')) return await printResult(streams);
     const rows = streams.map(({ name, incarnation, actorIds }) => [name, incarnation, actorIds.join(', ')]);
     await printResult(tableOf([['STREAM', 'INCARNATION', 'ACTORS'], ...rows]));

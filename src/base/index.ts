@@ -14,6 +14,7 @@ export * from './finding.js';
 export * from './identifiers.js';
 export * from './limits.js';
 export * from './min-heap.js';
+export * from './page.js';
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';

@@ -1,3 +1,4 @@
+import { listPage, type PageOptions } from './list-page.js';
 import type { Action, Permission, Role } from '../base/index.js';
 import { ACTIONS, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
@@ -136,10 +137,12 @@ export class Access {
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
-  /** Lists API keys in creation order. */
-  async keys(options: CallOptions = {}): Promise<AccountInfo[]> {
-    const call = { isRead: true, signal: signalOf(options) };
-    return (await askInTurn(this.context, ACCESS, 'listApiKeys', {}, call)).apiKeys.map(infoOf);
+  /** Lists API keys in creation order, or a page of them by name. */
+  async keys(options: PageOptions = {}): Promise<AccountInfo[]> {
+    return await listPage(options, async (page, asking) => {
+      const { apiKeys } = await askInTurn(this.context, ACCESS, 'listApiKeys', page, asking);
+      return apiKeys.map(infoOf);
+    });
   }
 
   /** Returns an API key, or rejects with NOT_FOUND. */
@@ -184,10 +187,12 @@ export class Access {
     return infoOf(user);
   }
 
-  /** Lists users in creation order. */
-  async users(options: CallOptions = {}): Promise<AccountInfo[]> {
-    const call = { isRead: true, signal: signalOf(options) };
-    return (await askInTurn(this.context, ACCESS, 'listUsers', {}, call)).users.map(infoOf);
+  /** Lists users in creation order, or a page of them by name. */
+  async users(options: PageOptions = {}): Promise<AccountInfo[]> {
+    return await listPage(options, async (page, asking) => {
+      const { users } = await askInTurn(this.context, ACCESS, 'listUsers', page, asking);
+      return users.map(infoOf);
+    });
   }
 
   /** Returns a user, or rejects with NOT_FOUND. */

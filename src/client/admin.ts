@@ -1,3 +1,4 @@
+import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
 import { encodePayload, invalidPayload, proto } from '../wire/index.js';
@@ -112,9 +113,11 @@ export async function createStream(
   return stream;
 }
 
-export async function listStreams(context: ClientContext, options: CallOptions): Promise<StreamSummary[]> {
-  const asked = { isRead: true, signal: signalOf(options) };
-  return (await askInTurn(context, STREAM, 'listStreams', {}, asked)).streams;
+export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {
+  return listPage(options, async (page, asking) => {
+    const { streams } = await askInTurn(context, STREAM, 'listStreams', page, asking);
+    return streams;
+  });
 }
 
 export async function deleteStream(context: ClientContext, name: string, options: CallOptions): Promise<void> {

@@ -1,4 +1,5 @@
 import type { Finding } from '../base/index.js';
+import type { PageOptions } from './list-page.js';
 import { proto } from '../wire/index.js';
 import {
   createStream,
@@ -110,8 +111,8 @@ export abstract class Administration {
     return createStream(this.context, name, options);
   }
 
-  /** Lists the cluster's streams in creation order. */
-  async streams(options: CallOptions = {}): Promise<StreamSummary[]> {
+  /** Lists the cluster's streams in creation order, or a page of them by name. */
+  async streams(options: PageOptions = {}): Promise<StreamSummary[]> {
     return await listStreams(this.context, options);
   }
 

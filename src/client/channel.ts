@@ -1,3 +1,4 @@
+import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import { proto } from '../wire/index.js';
@@ -60,11 +61,11 @@ export class Channel {
   }
 }
 
-export async function channelsOf(context: ClientContext, options: CallOptions): Promise<ChannelInfo[]> {
-  const { stream } = context;
-  const asking = { isRead: true, signal: signalOf(options) };
-  const { channels } = await askInTurn(context, CHANNEL, 'listChannels', { stream }, asking);
-  return channels.map((channel) => infoOf({ channel }));
+export function channelsOf(context: ClientContext, options: PageOptions): Promise<ChannelInfo[]> {
+  return listPage(options, async (page, asking) => {
+    const { channels } = await askInTurn(context, CHANNEL, 'listChannels', { stream: context.stream, ...page }, asking);
+    return channels.map((channel) => infoOf({ channel }));
+  });
 }
 
 function infoOf({ channel }: proto.GetChannelResponse): ChannelInfo {

@@ -1,3 +1,4 @@
+import { listPage, type PageOptions } from './list-page.js';
 import { setMaxListeners } from 'node:events';
 import { proto } from '../wire/index.js';
 import { Access } from './access.js';
@@ -187,13 +188,12 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   /** Lists the stream's consumer groups by name. */
-  async groups(options: CallOptions = {}): Promise<GroupInfo[]> {
-    const request = { stream: this.context.stream };
-    const { groups } = await askInTurn(this.context, GROUP, 'listGroups', request, {
-      isRead: true,
-      signal: signalOf(options),
+  async groups(options: PageOptions = {}): Promise<GroupInfo[]> {
+    return await listPage(options, async (page, asking) => {
+      const request = { stream: this.context.stream, ...page };
+      const { groups } = await askInTurn(this.context, GROUP, 'listGroups', request, asking);
+      return groups.map((group) => infoOf({ group }));
     });
-    return groups.map((group) => infoOf({ group }));
   }
 
   /** Returns a handle to a channel without contacting the cluster. */
@@ -203,7 +203,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   /** Lists the stream's channels by name. */
-  channels(options: CallOptions = {}): Promise<ChannelInfo[]> {
+  channels(options: PageOptions = {}): Promise<ChannelInfo[]> {
     return channelsOf(this.context, options);
   }
 
@@ -213,7 +213,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   /** Lists the stream's webhooks by name. */
-  webhooks(options: CallOptions = {}): Promise<WebhookInfo[]> {
+  webhooks(options: PageOptions = {}): Promise<WebhookInfo[]> {
     return webhooksOf(this.context, options);
   }
 

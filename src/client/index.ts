@@ -35,6 +35,7 @@ export type { LoopOptions } from './groups/delivery-loop.js';
 export type { GroupInfo, GroupMember } from './groups/group-info.js';
 export type { GroupOptions, GroupStart } from './groups/group-options.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './groups/parked-events.js';
+export type { PageOptions } from './list-page.js';
 export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './members.js';
 export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.js';
 export type { EventInput } from './produce/event-input.js';

@@ -1,3 +1,4 @@
+import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
@@ -199,10 +200,11 @@ export class Webhook {
   }
 }
 
-export async function webhooksOf(context: ClientContext, options: CallOptions): Promise<WebhookInfo[]> {
-  const asking = { isRead: true, signal: signalOf(options) };
-  const { webhooks } = await askInTurn(context, WEBHOOK, 'listWebhooks', { stream: context.stream }, asking);
-  return webhooks.map((webhook) => infoOf({ webhook }));
+export function webhooksOf(context: ClientContext, options: PageOptions): Promise<WebhookInfo[]> {
+  return listPage(options, async (page, asking) => {
+    const { webhooks } = await askInTurn(context, WEBHOOK, 'listWebhooks', { stream: context.stream, ...page }, asking);
+    return webhooks.map((webhook) => infoOf({ webhook }));
+  });
 }
 
 function settingsOf(options: WebhookChanges): proto.WebhookSettings {

@@ -1,3 +1,4 @@
+import { pageOf } from '../base/index.js';
 import { formatRateLimit } from '../base/index.js';
 import type { ApiKey, User } from '../machine/cluster/index.js';
 import type { Handlers } from '../rpc/index.js';
@@ -14,7 +15,10 @@ export function accessHandlers(
       const { apiKey, secret } = await access.createApiKey(caller, request);
       return { apiKey: accountToProto(apiKey), secret };
     },
-    listApiKeys: async (_, { caller }) => ({ apiKeys: (await access.apiKeys(caller)).map(accountToProto) }),
+    listApiKeys: async (request, { caller }) => {
+      const { items, next } = pageOf(await access.apiKeys(caller), request);
+      return { apiKeys: items.map(accountToProto), next };
+    },
     getApiKey: async ({ name }, { caller }) => ({ apiKey: accountToProto(await access.apiKey(caller, name)) }),
     rotateApiKey: async (request, { caller }) => ({ secret: await access.rotateApiKey(caller, request) }),
     revokeApiKey: async ({ name }, { caller }) => {
@@ -22,7 +26,10 @@ export function accessHandlers(
       return {};
     },
     createUser: async (request, { caller }) => ({ user: accountToProto(await access.createUser(caller, request)) }),
-    listUsers: async (_, { caller }) => ({ users: (await access.users(caller)).map(accountToProto) }),
+    listUsers: async (request, { caller }) => {
+      const { items, next } = pageOf(await access.users(caller), request);
+      return { users: items.map(accountToProto), next };
+    },
     getUser: async ({ name }, { caller }) => ({ user: accountToProto(await access.user(caller, name)) }),
     setPassword: async (request, { caller }) => {
       await access.setPassword(caller, request);

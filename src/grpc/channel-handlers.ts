@@ -1,3 +1,4 @@
+import { pageOf } from '../base/index.js';
 import type { Channel, StoredFilter } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { ChannelUseCases } from '../service/index.js';
@@ -8,9 +9,10 @@ export function channelHandlers(channels: ChannelUseCases): Handlers<typeof prot
   return {
     createChannel: async (request, { caller }) => ({ channel: channelToProto(await channels.create(caller, request)) }),
     getChannel: async (request, { caller }) => ({ channel: channelToProto(await channels.show(caller, request)) }),
-    listChannels: async (request, { caller }) => ({
-      channels: (await channels.list(caller, request)).map(channelToProto),
-    }),
+    listChannels: async (request, { caller }) => {
+      const { items, next } = pageOf(await channels.list(caller, request), request);
+      return { channels: items.map(channelToProto), next };
+    },
     deleteChannel: async (request, { caller }) => {
       await channels.delete(caller, request);
       return {};

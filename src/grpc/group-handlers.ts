@@ -1,3 +1,4 @@
+import { pageOf } from '../base/index.js';
 import { invalidArgument } from '../base/index.js';
 import { formatEventId, parseEventId } from '../event/index.js';
 import { GROUP_ORDERS } from '../machine/stream/index.js';
@@ -31,7 +32,10 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
       ),
     }),
     getGroup: async (request, { caller }) => ({ group: groupToProto(await groups.show(caller, request)) }),
-    listGroups: async (request, { caller }) => ({ groups: (await groups.list(caller, request)).map(groupToProto) }),
+    listGroups: async (request, { caller }) => {
+      const { items, next } = pageOf(await groups.list(caller, request), request);
+      return { groups: items.map(groupToProto), next };
+    },
     setGroup: async ({ settings, ...request }, { caller }) => ({
       group: groupToProto(await groups.change(caller, { ...request, settings: settingsFromProto(settings) })),
     }),

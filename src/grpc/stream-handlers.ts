@@ -1,3 +1,4 @@
+import { pageOf } from '../base/index.js';
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machine/stream/index.js';
@@ -27,7 +28,10 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
       const begin = { ...(settings && changesFromProto(settings)), ...(validation && { validation }) };
       return { stream: entryToProto(await streams.create(caller, { stream, replicas, settings: begin })) };
     },
-    listStreams: async (_, { caller }) => ({ streams: (await streams.list(caller)).map(entryToProto) }),
+    listStreams: async (request, { caller }) => {
+      const { items, next } = pageOf(await streams.list(caller), request);
+      return { streams: items.map(entryToProto), next };
+    },
     deleteStream: async ({ stream }, { caller }) => {
       await streams.delete(caller, stream);
       return {};

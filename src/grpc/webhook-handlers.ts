@@ -1,3 +1,4 @@
+import { pageOf } from '../base/index.js';
 import { invalidArgument } from '../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
@@ -18,9 +19,10 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
         }),
       ),
     getWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.show(caller, request)) }),
-    listWebhooks: async (request, { caller }) => ({
-      webhooks: (await webhooks.list(caller, request)).map(webhookToProto),
-    }),
+    listWebhooks: async (request, { caller }) => {
+      const { items, next } = pageOf(await webhooks.list(caller, request), request);
+      return { webhooks: items.map(webhookToProto), next };
+    },
     setWebhook: async ({ settings, ...request }, { caller }) => ({
       webhook: webhookToProto(await webhooks.change(caller, { ...request, settings: settingsFromProto(settings) })),
     }),

@@ -5,7 +5,7 @@ import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/answer-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute, json, type Route } from './route.js';
-import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+import { nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
 
 const NAMES = { type: 'array', items: { type: 'string' } } as const;
 
@@ -84,7 +84,7 @@ export function keyRoutes({ access }: Service): Route[] {
       '/v1/keys',
       { call: 'AccessService/ListApiKeys', summary: 'List API keys', answer: answers.KEYS, query: PAGE_QUERY },
       async ({ caller, publicPath, query: text }, query) => {
-        const { items, next } = pageOf(await access.apiKeys(caller), query, nextPath(publicPath, text));
+        const { items, next } = linkedPage(await access.apiKeys(caller), query, nextPath(publicPath, text));
         return json(200, { keys: items.map(accountToJson), next });
       },
     ),
@@ -143,7 +143,7 @@ export function userRoutes({ access }: Service): Route[] {
       '/v1/users',
       { call: 'AccessService/ListUsers', summary: 'List users', answer: answers.USERS, query: PAGE_QUERY },
       async ({ caller, publicPath, query: text }, query) => {
-        const { items, next } = pageOf(await access.users(caller), query, nextPath(publicPath, text));
+        const { items, next } = linkedPage(await access.users(caller), query, nextPath(publicPath, text));
         return json(200, { users: items.map(accountToJson), next });
       },
     ),

@@ -10,7 +10,7 @@ import * as answers from '../openapi/answer-schemas.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
-import { listAnswer, nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+import { listAnswer, nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1 } as const;
@@ -110,7 +110,7 @@ export function channelRoutes({ channels }: Service): Route[] {
       async ({ caller, names, publicPath, query: text, signal }, query) => {
         const { stream } = named(names);
         const path = nextPath(publicPath, text);
-        const { items, next } = pageOf(await channels.list(caller, { stream }, signal), query, path);
+        const { items, next } = linkedPage(await channels.list(caller, { stream }, signal), query, path);
         return json(200, { channels: items, next });
       },
     ),
@@ -158,7 +158,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       async ({ caller, names, publicPath, query: text }, query) => {
         const { stream } = named(names);
         const path = nextPath(publicPath, text);
-        const { items, next } = pageOf(await groups.list(caller, { stream }), query, path);
+        const { items, next } = linkedPage(await groups.list(caller, { stream }), query, path);
         return json(200, { groups: items.map(groupToJson), next });
       },
     ),

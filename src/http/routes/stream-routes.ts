@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS, type PageRequest, pageOf } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import type { NamespaceSummary, Service, StreamInfo } from '../../service/index.js';
@@ -54,7 +54,7 @@ export function streamRoutes({ streams }: Service): Route[] {
         query: PAGE_QUERY,
       },
       async ({ caller, publicPath, query: text }, query) => {
-        const { items, next } = pageOf(await streams.list(caller), query, nextPath(publicPath, text));
+        const { items, next } = linkedPage(await streams.list(caller), query, nextPath(publicPath, text));
         return json(200, { streams: items, next });
       },
     ),
@@ -144,19 +144,14 @@ export function nextPath(path: string, query: URLSearchParams): (after: string) 
   };
 }
 
-/** Some of what has a name, in the order of the names: what comes and goes between two pages moves nothing else. */
-export function pageOf<Item extends { readonly name: string }>(
+/** A page of a list, with the path of the next page if there is one. */
+export function linkedPage<Item extends { readonly name: string }>(
   all: readonly Item[],
-  {
-    limit = LIMITS.httpPageEvents,
-    after = '',
-  }: { readonly limit?: number | undefined; readonly after?: string | undefined },
+  { limit = LIMITS.httpPageEvents, after }: PageRequest,
   path: (after: string) => string,
 ): { readonly items: readonly Item[]; readonly next: string | undefined } {
-  const behind = all.filter(({ name }) => name > after).sort((left, right) => (left.name < right.name ? -1 : 1));
-  const items = behind.slice(0, limit);
-  const last = items.at(-1);
-  return { items, next: behind.length > limit && last !== undefined ? path(last.name) : undefined };
+  const { items, next } = pageOf(all, { limit, after });
+  return { items, next: next === '' ? undefined : path(next) };
 }
 
 /** Answers with a list that comes in parts, and the path of the next page where there may be one. */

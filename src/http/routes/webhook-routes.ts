@@ -7,7 +7,7 @@ import * as answers from '../openapi/answer-schemas.js';
 import type { Schema } from '../openapi/schema.js';
 import { FILTER, named, START, startOf } from './group-routes.js';
 import { apiRoute, json, type Route } from './route.js';
-import { nextPath, PAGE_QUERY, pageOf } from './stream-routes.js';
+import { nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
 
 const COUNT = { type: 'integer', minimum: 1 } as const;
 
@@ -77,7 +77,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       async ({ caller, names, publicPath, query: text }, query) => {
         const { stream } = named(names);
         const path = nextPath(publicPath, text);
-        const { items, next } = pageOf(await webhooks.list(caller, { stream }), query, path);
+        const { items, next } = linkedPage(await webhooks.list(caller, { stream }), query, path);
         return json(200, { webhooks: items.map(webhookToJson), next });
       },
     ),

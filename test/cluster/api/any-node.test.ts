@@ -47,7 +47,7 @@ test(
     assert.equal((await groups.unary('resetGroup', { ...named, start: end })).group?.lag, 0);
     assert.equal((await groups.unary('getGroup', named)).group?.generation, 2);
     await groups.unary('deleteGroup', named);
-    assert.deepEqual((await groups.unary('listGroups', { stream: '' })).groups, []);
+    assert.deepEqual((await groups.unary('listGroups', { stream: '', limit: 0, after: '' })).groups, []);
     await assert.rejects(groups.unary('getGroup', named), { code: 'NOT_FOUND' });
     await assert.rejects(groups.unary('resetGroup', { ...named, name: '?', start: end }), { code: 'NOT_FOUND' });
 
