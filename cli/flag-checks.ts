@@ -1,3 +1,4 @@
+import { flagOnlyOptions } from './io/flag-only.js';
 import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
 import { similarName } from './command-word.js';
@@ -6,21 +7,19 @@ import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/op
 import { EXIT, warn } from './io/output.js';
 import { isAlias } from './vocabulary.js';
 
-/** Scripts override these by repeating them, which drops no data, filter, limit, condition or permission. */
-const OVERRIDABLE = /^(?:host|port|context|ca|api-key|token|cluster-key|format|backoff.*|.*timeout|steps|seeds?)$/;
+// Scripts override an option by repeating it. That is refused only if the earlier value could have selected or
+// protected data, or stated a condition or a permission.
+const CONNECTION = /^(?:host|port|context|ca|api-key|token|cluster-key|user|(?:new-)?password|secret)$/;
+const TUNING = /^(?:format|output|order|replicas|backoff.*|.*timeout|max-(?:deliveries|in-flight.*|per-minute|redirects))$/;
+const INSPECTING = /^(?:get|trace|namespaces|inspect|sim)$| (?:list|show|status|attempts)$/;
+const READING = /^(?:consume|export|dump)$/;
+const RANGE = /^(?:limit|last|since|until|start.*|end-.*)$/;
 /** All other server options can be overridden. */
-const FINAL_ON_SERVER = /^(?:config|max-events|max-bytes|max-age|max-token-age)$/;
+const FINAL_ON_SERVER = /^(?:config|max-token-age)$/;
 
 /** Commands that --stream does not narrow, and those among them for which assuming so does harm. */
 const CLUSTER_WIDE = /^(?:cluster |(?:key|user) (?!create)|stream list|restore)/;
 const FAR_REACHING = /^(?:cluster (?:transfer|balance|drain|remove)|key revoke|user delete|restore)/;
-
-/** A variable that was set for `consume` would silently leave events out of a copy, or label new ones. */
-const SHARED_WITH_CONSUME: Readonly<Record<string, readonly string[]>> = {
-  export: ['channel', 'start-at', 'end-before', 'end-at', 'since', 'until', 'backwards', 'last', 'latest', 'limit'],
-  import: ['exclude', 'type', 'where'],
-  produce: ['type'],
-};
 
 /** Makes a command report the flags that would have no effect. `name` is the command as typed, without `flotilla`. */
 export function addFlagChecks(command: Command, name: string, allCommands: () => Promise<Command[]>): void {
@@ -28,7 +27,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   if (name === 'serve' || command.commands.length > 0) return;
   command.hook('preAction', async () => {
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
-    for (const option of SHARED_WITH_CONSUME[name] ?? []) warnIfInherited(command, option, name);
+    for (const option of flagOnlyOptions(command)) warnIfIgnored(command, option, name);
     if (name === 'group set' || name === 'webhook set') checkNewFilter(new Settings(command));
     await checkVariables(command, allCommands);
   });
@@ -38,8 +37,14 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   });
 }
 
+function mayOverride(command: string, option: string): boolean {
+  if (command === 'serve') return !FINAL_ON_SERVER.test(option);
+  if (INSPECTING.test(command) || (READING.test(command) && RANGE.test(option))) return true;
+  return CONNECTION.test(option) || TUNING.test(option);
+}
+
 function watchValues(command: Command, option: Option, name: string): void {
-  const isOverridable = name === 'serve' ? !FINAL_ON_SERVER.test(option.name()) : OVERRIDABLE.test(option.name());
+  const isOverridable = mayOverride(name, option.name());
   const values = new Set<string>();
   // Values can be secrets, so the messages do not quote them.
   command.on(`option:${option.name()}`, (value: string) => {
@@ -76,9 +81,9 @@ function checkNewFilter(settings: Settings): void {
     settings.refuse('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type and --where');
 }
 
-function warnIfInherited(command: Command, option: string, name: string): void {
+function warnIfIgnored(command: Command, option: string, name: string): void {
   const variable = variableName(option);
-  if (process.env[variable] && !new Settings(command).isFlagGiven(option)) warn(`${variable} also applies to ${name}`);
+  if (process.env[variable] && !new Settings(command).isFlagGiven(option)) warn(`${variable} does not apply to "flotilla ${name}"; use --${option}`);
 }
 
 const variablesOf = (command: Command): string[] => [

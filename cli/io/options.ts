@@ -1,3 +1,4 @@
+import { flagOnlyOptions } from './flag-only.js';
 import { Command, Option } from 'commander';
 import {
   COUNT_UNITS,
@@ -37,7 +38,7 @@ export const COMMON_OPTIONS: readonly Option[] = [
 export const ENVIRONMENT_PREFIX = 'FLOTILLA_CLIENT_';
 
 export const ENVIRONMENT_HELP = `
-You can set any option through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
+You can set options through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-after
 is ${ENVIRONMENT_PREFIX}START_AFTER. Separate repeated values with commas. Flags override
 the environment, and empty variables are ignored.`;
 
@@ -157,12 +158,9 @@ export class Settings {
     return findWord(words, text) ?? this.refuse(name, `${JSON.stringify(text)} is not ${expected}`);
   }
 
-  /** The page that a `list` command selects. The variables of these options are meant for events and namespaces. */
+  /** The page that a `list` command selects. */
   page(): PageRequest {
-    return {
-      limit: this.isFlagGiven('limit') ? this.integer('limit', 0, Number.MAX_SAFE_INTEGER) : undefined,
-      after: this.isFlagGiven('after') ? this.text('after') : undefined,
-    };
+    return { limit: this.integer('limit', 0, Number.MAX_SAFE_INTEGER), after: this.text('after') };
   }
 
   /** Whether the flag itself was given, not only its environment variable. */
@@ -221,7 +219,8 @@ export class Settings {
 
   /** An empty variable counts as none: that is how a compose file or a unit leaves one out. */
   private variable(name: string): string | undefined {
-    return process.env[variableName(name)] || undefined;
+    const value = process.env[variableName(name)];
+    return value && !flagOnlyOptions(this.command).includes(name) ? value : undefined;
   }
 
   private flagValue(name: string): unknown {

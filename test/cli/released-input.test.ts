@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { COMMANDS } from '../../cli/command-line.js';
+import { addFlagChecks } from '../../cli/flag-checks.js';
+import { Settings, variableName } from '../../cli/io/options.js';
+import { findSubcommand } from '../../cli/vocabulary.js';
+
+/** Parses a command line without running the command. */
+async function parse(context: TestContext, name: string, args: string) {
+  const [family = '', verb] = name.split(' ');
+  const root = await COMMANDS[family]?.();
+  const command = root && verb ? findSubcommand(root, verb) : root;
+  assert.ok(command);
+  addFlagChecks(command.exitOverride(), name, async () => []);
+  const { mock } = context.mock.method(process.stderr, 'write', () => true);
+  const words = args.split(' ').filter(Boolean);
+  await command.action(() => undefined).parseAsync(words, { from: 'user' }).finally(() => mock.restore());
+  return { settings: new Settings(command), stderr: mock.calls.map((call) => call.arguments[0]).join('') };
+}
+
+test('a harmless repeated flag takes its last value, with a warning', async (context) => {
+  for (const [name, argument, option] of [
+    ['consume', '', 'limit'],
+    ['export', '', 'output'],
+    ['group list', '', 'stream'],
+    ['group create', 'g', 'max-deliveries'],
+    ['stream create', 's', 'replicas'],
+    ['serve', '', 'max-events'],
+  ] as const) {
+    const { settings, stderr } = await parse(context, name, `${argument} --${option} 1 --${option} 2`);
+    assert.equal(settings.text(option), '2', name);
+    assert.match(stderr, /more than once; using the last value/);
+  }
+});
+
+test('a variable keeps applying only to the commands that it applied to in 0.1.0', async (context) => {
+  for (const [name, argument, option, applies] of [
+    ['consume', '', 'json', true],
+    ['consume', '', 'limit', true],
+    ['produce', '', 'json', false],
+    ['produce', '', 'type', false],
+    ['export', '', 'limit', false],
+    ['import', 'file', 'where', false],
+    ['key rotate', 'k', 'json', false],
+    ['key create', 'k', 'group', false],
+    ['group list', '', 'after', false],
+  ] as const) {
+    process.env[variableName(option)] = '1';
+    try {
+      const { settings, stderr } = await parse(context, name, argument);
+      assert.deepEqual([settings.isGiven(option), stderr.includes(`use --${option}`)], [applies, !applies], name);
+    } finally {
+      Reflect.deleteProperty(process.env, variableName(option));
+    }
+  }
+});
