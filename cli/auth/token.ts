@@ -36,7 +36,7 @@ function createCommand(): Command {
     const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));
     if (user === undefined && settings.isFlagGiven('password')) settings.refuse('password', 'requires --user');
     const isLimited =
-      settings.isFlagGiven('stream') || ['allow', 'on', 'namespace'].some((name) => settings.isGiven(name));
+      settings.isFlagGiven('stream') || ['allow', 'on', 'namespace', 'group'].some((name) => settings.isGiven(name));
     const permissions = isLimited ? [permissionOf(settings)] : undefined;
     const lifetimeMs = settings.parsed('expires-in', durationOf);
     const password = user === undefined ? undefined : await passwordOf(settings);

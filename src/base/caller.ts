@@ -31,6 +31,25 @@ export interface Permission {
   readonly streams: readonly string[];
   /** Namespace globs. If empty, covers all namespaces, including system namespaces. */
   readonly namespaces: readonly string[];
+  /**
+   * Consumer group names. If there are any, `read`, `consume` and `manage` cover only these groups and nothing else in
+   * the stream. `append` is not affected.
+   */
+  readonly groups?: readonly string[];
+}
+
+/** The actions that {@link Permission.groups} limits. */
+export const GROUP_ACTIONS: readonly Action[] = ['read', 'consume', 'manage'];
+
+export function namesGroups({ groups }: Pick<Permission, 'groups'>): boolean {
+  return groups !== undefined && groups.length > 0;
+}
+
+/** Reads a permission that another process sent. A newer release may have further actions, which are dropped. */
+export function knownPermission(sent: Omit<Permission, 'actions'> & { readonly actions: readonly string[] }): Permission {
+  const { streams, namespaces, groups = [] } = sent;
+  const actions = ACTIONS.filter((action) => sent.actions.includes(action));
+  return groups.length === 0 ? { actions, streams, namespaces } : { actions, streams, namespaces, groups };
 }
 
 /** An API key or a user, for which tokens can be made. */

@@ -1,7 +1,7 @@
 import { listPage, type PageOptions } from './list-page.js';
 import type { Action, Permission, Role } from '../base/index.js';
-import { ACTIONS, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
+import { knownPermission, namesGroups, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
@@ -86,7 +86,7 @@ export interface AccessOptions {
   readonly identity?: Identity | undefined;
 }
 
-const checkGrant = optionsCheck<Grant>({ actions: 'any', streams: 'any', namespaces: 'any' });
+const checkGrant = optionsCheck<Grant>({ actions: 'any', streams: 'any', namespaces: 'any', groups: 'any' });
 
 const checkAccount = optionsCheck<AccountOptions>({ rateLimits: 'any', signal: 'signal' });
 
@@ -133,7 +133,9 @@ export class Access {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
     const request = { name, permissions: checked(permissions), rateLimits };
-    const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, { signal: options.signal });
+    const asking = { signal: options.signal, feature: featureOf(request) };
+    const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, asking);
+    await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
@@ -183,7 +185,9 @@ export class Access {
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
     const request = { name, password, permissions: checked(permissions), rateLimits };
-    const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, { signal: options.signal });
+    const asking = { signal: options.signal, feature: featureOf(request) };
+    const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, asking);
+    await requireGroupsKept(request, user, () => this.deleteUser(name));
     return infoOf(user);
   }
 
@@ -243,8 +247,32 @@ export class Access {
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // It is not given up when it is overdue, as a read is: a busy node takes seconds for a password.
-    return await askInTurn(this.context, ACCESS, 'createToken', request, repeatable({ signal: options.signal }));
+    const answer = await askInTurn(this.context, ACCESS, 'createToken', request, repeatable({ signal: options.signal }));
+    await requireGroupsKept(request, answer);
+    return { token: answer.token, expiresMs: answer.expiresMs };
   }
+}
+
+type WithPermissions = Pick<proto.ApiKey, 'permissions'>;
+
+function featureOf({ permissions }: WithPermissions): string | undefined {
+  return permissions.some(namesGroups) ? 'limiting a permission to consumer groups' : undefined;
+}
+
+/**
+ * Withholds a credential whose groups an old node has ignored. Checking the node's version first is not enough: a login
+ * has no credentials to ask with, and a load balancer can send the two requests to different nodes.
+ */
+async function requireGroupsKept(request: WithPermissions, created: WithPermissions | undefined, undo?: () => Promise<void>): Promise<void> {
+  const feature = featureOf(request);
+  if (feature === undefined || created?.permissions.some(namesGroups) === true) return;
+  const problem = `the node does not support ${feature}; upgrade to 0.2.0 or later`;
+  try {
+    await undo?.();
+  } catch (cause) {
+    throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, and delete the unlimited account that it created`, { cause });
+  }
+  throw new FlotillaError('UPGRADE_NEEDED', problem);
 }
 
 function rateLimitsOf(options: AccountOptions): string[] {
@@ -261,19 +289,14 @@ function checked(permissions: readonly Grant[]): proto.Permission[] {
     const field = `permissions[${at}]`;
     if (typeof permission !== 'object' || permission === null) throw invalidArgument(`${field}: is not an object`);
     checkGrant(permission, field);
-    const { actions, streams = [], namespaces = [] } = permission as Grant;
-    for (const [name, texts] of Object.entries({ actions, streams, namespaces })) checkTexts(texts, `${field}.${name}`);
-    return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };
+    const { actions, streams = [], namespaces = [], groups = [] } = permission as Grant;
+    for (const [name, texts] of Object.entries({ actions, streams, namespaces, groups })) checkTexts(texts, `${field}.${name}`);
+    return { actions: [...actions], streams: [...streams], namespaces: [...namespaces], groups: [...groups] };
   });
 }
 
 function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
   if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
   const { name, permissions, rateLimits, createdMs } = account;
-  // A newer node may know of further actions.
-  const known = permissions.map(({ actions, ...rest }) => ({
-    ...rest,
-    actions: ACTIONS.filter((action) => actions.includes(action)),
-  }));
-  return { name, permissions: known, rateLimits, createdMs };
+  return { name, permissions: permissions.map(knownPermission), rateLimits, createdMs };
 }

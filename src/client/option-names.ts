@@ -25,6 +25,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   expectLast: 'expectedLast expectedVersion expectVersion expectedRevision expectedId ifMatch ifLast lastId',
   expectNone: 'ifNone ifNoneMatch ifNotExists expect expectEmpty condition appendCondition unique',
   glob: 'namespace ns pattern prefix topic subject path match include filter',
+  groups: 'consumerGroup subscription queue',
   hosts: 'hostname port url uri address endpoint server node broker',
   ignoreCase: 'caseInsensitive caseSensitive',
   lifetimeMs: 'ttl expires expiresIn expiresAt expiry expiration maxAge duration',

@@ -43,7 +43,8 @@ export function accessHandlers(
       await access.deleteUser(caller, name);
       return {};
     },
-    createToken: async (request, { caller, peer }) => await tokens.createToken(caller, request, addressOf(peer)),
+    createToken: async (request, { caller, peer }) => ({
+...(await tokens.createToken(caller, request, addressOf(peer))), permissions: request.permissions }),
   };
 }
 

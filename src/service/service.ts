@@ -102,7 +102,7 @@ export class Service {
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
     this.access = new AccessUseCases({ view, leader: calls.leader, passwords, logIn });
-    this.tokens = new TokenUseCases({ ...options.tokens, logIn });
+    this.tokens = new TokenUseCases({ ...options.tokens, logIn }, view);
     this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
     this.backups = new BackupUseCases({ streams, storage, reading, calls, clusterId: () => view().clusterId });

@@ -14,7 +14,7 @@ function useCases(): (address: string, password: string) => Promise<unknown> {
     logIn: new LogIn(async () => ({ apiKeys: [], users: [ANN] }), {
       matches: async (password, hash) => password === hash,
     }),
-  });
+  }, () => ({ cluster: undefined }));
   return (address, password) => tokens.createToken(NOBODY, { user: 'ann', password }, address);
 }
 

@@ -26,6 +26,7 @@ export function PermissionFields(): VNode {
         <TextArea label="Streams" name="streams" placeholder="All streams" hint="One per line." />
         <TextArea label="Namespace globs" name="namespaces" placeholder="All namespaces" hint="One per line." />
       </div>
+      <TextArea label="Consumer groups" name="groups" placeholder="No restriction" hint="One per line. Reading, consuming and managing then apply only to these groups." />
       <TextField
         label="Rate limits"
         name="rateLimits"
@@ -41,12 +42,13 @@ export function accountOf(values: Values): Omit<Account, 'created'> {
   if (actions.length === 0) throw new Error('Select at least one action.');
   return {
     name: values.text('name'),
-    permissions: [{ actions, streams: values.lines('streams'), namespaces: values.lines('namespaces') }],
+    permissions: [{ actions, streams: values.lines('streams'), namespaces: values.lines('namespaces'), groups: values.lines('groups') }],
     rateLimits: values.optional('rateLimits')?.split(/\s+/) ?? [],
   };
 }
 
-export function PermissionSummary({ permission: { actions, streams, namespaces } }: { permission: Permission }): VNode {
+export function PermissionSummary({ permission }: { permission: Permission }): VNode {
+  const { actions, streams, namespaces, groups } = permission;
   return (
     <div class="chips">
       {actions.includes('admin') ? (
@@ -62,6 +64,7 @@ export function PermissionSummary({ permission: { actions, streams, namespaces }
       {namespaces.map((glob) => (
         <code key={glob}>{glob}</code>
       ))}
+      {groups && <span class="muted">for groups {groups.join(', ')}</span>}
     </div>
   );
 }

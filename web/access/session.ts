@@ -10,16 +10,20 @@ export interface Rights {
   all(action: Action, stream?: string): boolean;
   /** Allowed on some namespaces of the stream. Without a stream: of any stream. */
   some(action: Action, stream?: string): boolean;
+  /** Like `some`, for a consumer group. Without a name: for any group. */
+  group(action: Action, stream?: string, name?: string): boolean;
 }
 
 export function useRights(): Rights {
   const { permissions } = useContext(Session);
-  const granted = (action: Action) => permissions.filter(({ actions }) => actions.includes(action));
-  const covers = (streams: readonly string[], stream?: string): boolean =>
-    streams.length === 0 || streams.some((name) => name.toLowerCase() === stream?.toLowerCase());
+  const granted = (action: Action) => permissions.filter(({ actions, groups }) => actions.includes(action) && (action === 'append' || !groups));
+  const covers = (names: readonly string[], wanted?: string): boolean =>
+    names.length === 0 || names.some((name) => name.toLowerCase() === wanted?.toLowerCase());
   return {
     all: (action, stream) =>
       granted(action).some(({ streams, namespaces }) => namespaces.length === 0 && covers(streams, stream)),
     some: (action, stream) => granted(action).some(({ streams }) => stream === undefined || covers(streams, stream)),
+    group: (action, stream, name) =>
+      permissions.some(({ actions, streams, groups = [] }) => actions.includes(action) && (stream === undefined || covers(streams, stream)) && (name === undefined || covers(groups, name))),
   };
 }

@@ -28,7 +28,7 @@ const CONSUMER_COLUMNS: readonly Column<Group['members'][number]>[] = [
 ];
 
 export function GroupPage({ path }: { path: Named }): VNode {
-  const mayManage = useRights().some('manage', path.stream);
+  const mayManage = useRights().group('manage', path.stream, path.name);
   const query = useQuery<{ group: Group; history: readonly Point[] }>(
     [path],
     async (signal, previous) => {

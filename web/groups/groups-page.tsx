@@ -18,7 +18,7 @@ const GROUPS = '/v1/streams/{stream}/groups';
 
 export function GroupsPage({ stream }: { stream: string }): VNode {
   const path = { stream };
-  const mayCreate = useRights().some('consume', stream);
+  const mayCreate = useRights().group('consume', stream);
   const groups = useQuery(
     [stream],
     (signal) => listAll(async (query) => (await dataOf(api.GET(GROUPS, { params: { path, query }, signal }))).groups),

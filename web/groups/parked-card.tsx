@@ -44,7 +44,7 @@ const COLUMNS: readonly Column<Row>[] = [
 ];
 
 export function ParkedCard({ path, count }: { path: Named; count: number }): VNode {
-  const mayManage = useRights().some('manage', path.stream);
+  const mayManage = useRights().group('manage', path.stream, path.name);
   const after = useRoute().query.get('parkedAfter') ?? undefined;
   // The response contains whole events, so it is reloaded when the count changes instead of being polled.
   const query = useQuery([path, after], (signal) => loadPage(path, after, signal), undefined, count);

@@ -87,7 +87,7 @@ function StreamItems({ listed }: { listed: readonly string[] }): VNode {
       </select>
       {(rights.some('read', stream) || rights.some('append', stream)) && item('events', 'events', 'Events')}
       {rights.some('read', stream) && item('scheduled', 'clock', 'Scheduled')}
-      {rights.some('read', stream) && item('groups', 'groups', 'Consumer groups')}
+      {rights.group('read', stream) && item('groups', 'groups', 'Consumer groups')}
       {rights.all('manage', stream) && item('webhooks', 'webhooks', 'Webhooks')}
       {rights.all('read', stream) && item('settings', 'settings', 'Settings')}
     </>

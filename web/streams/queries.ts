@@ -4,7 +4,7 @@ import type { Stream, StreamSummary } from '../api/types.js';
 import { POLL_MS, type Query, SLOW_POLL_MS, useQuery } from '../state/query.js';
 
 export function useStreams(): Query<readonly StreamSummary[]> {
-  const mayRead = useRights().some('read');
+  const mayRead = useRights().group('read');
   const load = (signal: AbortSignal): Promise<StreamSummary[]> =>
     listAll(async (query) => (await dataOf(api.GET('/v1/streams', { params: { query }, signal }))).streams);
   return useQuery([mayRead], async (signal) => (mayRead ? load(signal) : []), SLOW_POLL_MS);

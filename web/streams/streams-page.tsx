@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<Row>[] = [
 
 export function StreamsPage({ streams }: { streams: Query<readonly StreamSummary[]> }): VNode {
   const mayCreate = useContext(Session).permissions.some(
-    ({ actions, namespaces }) => actions.includes('manage') && namespaces.length === 0,
+    ({ actions, namespaces, groups }) => actions.includes('manage') && namespaces.length === 0 && !groups,
   );
   return (
     <Page

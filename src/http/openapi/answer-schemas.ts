@@ -168,7 +168,7 @@ export const PERMISSION = object({
   actions: listOf({ type: 'string', enum: ACTIONS }),
   streams: TEXTS,
   namespaces: TEXTS,
-});
+}, { groups: TEXTS });
 const ACCOUNT_KEYS = { name: TEXT, permissions: listOf(PERMISSION), rateLimits: TEXTS, created: TIME };
 
 export const ACCOUNT = object(ACCOUNT_KEYS);

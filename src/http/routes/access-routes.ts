@@ -17,6 +17,7 @@ const PERMISSIONS = {
       actions: { type: 'array', items: { type: 'string', enum: ACTIONS_AND_ROLES } },
       streams: { ...NAMES, description: 'allowed streams (default: all)' },
       namespaces: { ...NAMES, description: 'allowed namespace globs (default: all)' },
+      groups: { ...NAMES, description: 'limit read, consume and manage to these consumer groups' },
     },
     required: ['actions'],
   },
@@ -232,8 +233,8 @@ export function tokenRoutes({ tokens }: Service): Route[] {
 }
 
 /** What is left out is no bound. */
-function whole({ actions, streams = [], namespaces = [] }: ValueOf<typeof PERMISSIONS.items>) {
-  return { actions, streams, namespaces };
+function whole({ actions, streams = [], namespaces = [], groups = [] }: ValueOf<typeof PERMISSIONS.items>) {
+  return { actions, streams, namespaces, groups };
 }
 
 /** The hashes stay here. */

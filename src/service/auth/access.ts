@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import {
   ACTIONS_AND_ROLES,
+  type Action, GROUP_ACTIONS, namesGroups,
   actionsIn,
   type Caller,
   checkRange,
@@ -15,7 +16,7 @@ import {
   unrestricted,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import { checkAccountName, checkStreamName, compileGlob } from '../../event/index.js';
+import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../../event/index.js';
 import {
   type Accounts,
   type ApiKey,
@@ -24,6 +25,8 @@ import {
   type NewSecret,
   type User,
 } from '../../machine/cluster/index.js';
+import { VERSION_4 } from '../../machine/index.js';
+import type { VersionView } from '../routing/version-gate.js';
 import type { Passwords } from '../../security/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
@@ -138,6 +141,7 @@ export class AccessUseCases {
     checkAccountName(name, 'name');
     const permissions = checkPermissions(may.permissions);
     const rateLimits = checkRateLimits(may.rateLimits);
+    await requireEnforceable(this.view, permissions);
     const secret = newSecret();
     const key = { name, hash: hashOf(secret), permissions, rateLimits };
     return { apiKey: await this.createKeyAtLeader(caller, key), secret };
@@ -184,6 +188,7 @@ export class AccessUseCases {
     checkAccountName(name, 'name');
     const permissions = checkPermissions(may.permissions);
     const rateLimits = checkRateLimits(may.rateLimits);
+    await requireEnforceable(this.view, permissions);
     const passwordHash = await this.hashed(password);
     return await this.createUserAtLeader(caller, { name, passwordHash, permissions, rateLimits });
   }
@@ -275,7 +280,7 @@ export function checkPermissions(permissions: readonly UncheckedPermission[]): P
   const { length } = permissions;
   if (length < 1 || length > LIMITS.permissions)
     throw invalidArgument(`permissions: got ${length}; expected 1 to ${LIMITS.permissions}`);
-  return permissions.map(({ actions: written, streams, namespaces }, at) => {
+  return permissions.map(({ actions: written, streams, namespaces, groups = [] }, at) => {
     const actions = written.map((action) => findWord(ACTIONS_AND_ROLES, action) ?? action);
     const field = `permissions[${at}]`;
     const unknown = actions.find((action) => !ACTIONS_AND_ROLES.some((each) => each === action));
@@ -289,6 +294,25 @@ export function checkPermissions(permissions: readonly UncheckedPermission[]): P
       throw invalidArgument(`${field}: it names more than ${LIMITS.permissionTerms} streams or namespaces`);
     for (const [position, name] of streams.entries()) checkStreamName(name, `${field}.streams[${position}]`);
     for (const [position, glob] of namespaces.entries()) compileGlob(glob, `${field}.namespaces[${position}]`);
-    return { actions: actionsIn(actions), streams, namespaces };
+    const permission = { actions: actionsIn(actions), streams, namespaces };
+    if (groups.length === 0) return permission;
+    checkGroups(groups, permission.actions, `${field}.groups`);
+    return { ...permission, groups };
   });
+}
+
+function checkGroups(groups: readonly string[], actions: readonly Action[], field: string): void {
+  if (groups.length > LIMITS.permissionTerms)
+    throw invalidArgument(`${field}: ${groups.length} groups exceed the limit of ${LIMITS.permissionTerms}`);
+  for (const [position, name] of groups.entries()) checkGroupName(name, `${field}[${position}]`);
+  if (actions.includes('admin') || actions.includes('monitor'))
+    throw invalidArgument(`${field}: admin and monitor cannot be limited to consumer groups`);
+  if (!actions.some((action) => GROUP_ACTIONS.includes(action)))
+    throw invalidArgument(`${field}: requires one of the actions ${GROUP_ACTIONS.join(', ')}`);
+}
+
+/** Rejects with UPGRADE_NEEDED while a member could ignore the permissions' groups. */
+export async function requireEnforceable(view: VersionView, permissions: readonly Permission[]): Promise<void> {
+  if (permissions.some(namesGroups))
+    await requireCluster(view()).requireVersion(VERSION_4, 'limiting a permission to consumer groups');
 }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { ACTIONS, type Account, type Caller, FlotillaError, type Permission, unrestricted } from '../../base/index.js';
+import { knownPermission, type Account, type Caller, FlotillaError, type Permission, unrestricted } from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import type { TokenKeys } from '../../security/index.js';
 
@@ -80,12 +80,7 @@ function holderOf(token: string, { apiKeys, users }: Accounts, tokens: TokenKeys
   if (holder?.account?.fingerprint !== fpr)
     throw refused('authorization: the API key or password used to create this token is no longer valid');
   const expiresMs = Math.min(exp * 1000, holder.expiresMs ?? Number.POSITIVE_INFINITY);
-  return { ...holder, permissions: may?.map(known) ?? holder.permissions, expiresMs };
-}
-
-/** A newer node may know of further actions. */
-export function known({ actions, ...of }: Permission): Permission {
-  return { ...of, actions: ACTIONS.filter((action) => actions.includes(action)) };
+  return { ...holder, permissions: may?.map(knownPermission) ?? holder.permissions, expiresMs };
 }
 
 export function subjectOf({ kind, name }: Account): string {

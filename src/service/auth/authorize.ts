@@ -1,4 +1,4 @@
-import { type Action, type Caller, FlotillaError, NOBODY, type Permission } from '../../base/index.js';
+import { type Action, type Caller, FlotillaError, NOBODY, namesGroups, type Permission } from '../../base/index.js';
 import {
   type AppendCondition,
   compileGlob,
@@ -18,13 +18,19 @@ const ALL_BELOW = '/**';
 /** How a pattern selects names of which a component begins with a dot. */
 const LEADING_DOT = /\/\*?\./;
 
+/** For a call that filters its result by group, or names its group later. */
+export const ANY_GROUP = Symbol('any consumer group');
+
+/** The consumer group that a call is about. Without one, permissions that name groups do not apply. */
+export type GroupTarget = string | typeof ANY_GROUP;
+
 /**
  * Every use case asks this, or {@link namespacesFor}, before it does anything, and throws as that does; also
  * PERMISSION_DENIED unless the caller may do it with all namespaces of the stream. To append to some is enough here,
  * because each event is looked at by `Intake.take`; so is some stream, where it shows only later which one it is.
  */
-export function authorize(caller: Caller, action: Action, stream?: string): void {
-  const scope = namespacesFor(caller, action, stream);
+export function authorize(caller: Caller, action: Action, stream?: string, group?: GroupTarget): void {
+  const scope = namespacesFor(caller, action, stream, group);
   if (stream === undefined || scope === undefined || action === 'append') return;
   throw denied(caller, action, stream, `; access is limited to ${scope.globs.join(', ')}`);
 }
@@ -43,9 +49,9 @@ export interface Scope extends NamespaceFilter {
  * The namespaces with which a caller may do it; undefined: all. Throws PERMISSION_DENIED where there are none, and
  * TOO_MANY_REQUESTS where it has done as much as it may. Of appends the events count: see `countEvents`.
  */
-export function namespacesFor(caller: Caller, action: Action, stream?: string): Scope | undefined {
-  const granted = caller.permissions.filter((permission) => covers(permission, action, stream));
-  if (granted.length === 0) throw denied(caller, action, stream);
+export function namespacesFor(caller: Caller, action: Action, stream?: string, group?: GroupTarget): Scope | undefined {
+  const granted = caller.permissions.filter((permission) => covers(permission, action, stream, group));
+  if (granted.length === 0) throw denied(caller, action, stream, groupsHint(caller, action, stream));
   if (action !== 'append') caller.meter?.call(action);
   if (granted.some(({ namespaces }) => namespaces.length === 0)) return undefined;
   const [only] = granted;
@@ -63,8 +69,8 @@ function scopeOf(globs: readonly string[]): Scope {
 }
 
 /** Whether a caller may do it with anything of the stream. */
-export function isPermitted({ permissions }: Caller, action: Action, stream?: string): boolean {
-  return permissions.some((permission) => covers(permission, action, stream));
+export function isPermitted({ permissions }: Caller, action: Action, stream?: string, group?: GroupTarget): boolean {
+  return permissions.some((permission) => covers(permission, action, stream, group));
 }
 
 /** Throws PERMISSION_DENIED where the caller may do nothing at all. */
@@ -81,16 +87,15 @@ export function requireCaller(caller: Caller): void {
 
 /** Throws PERMISSION_DENIED, which names `field`, where a permission shows not to be part of what the caller may do. */
 export function requireCovered({ principal, permissions }: Caller, asked: Permission, field: string): void {
-  const { actions, streams, namespaces } = asked;
+  const { actions, streams, namespaces, groups = [] } = asked;
+  const eachOrAll = (names: readonly string[]): readonly (string | undefined)[] => (names.length === 0 ? [undefined] : names);
   for (const action of actions)
-    for (const stream of streams.length === 0 ? [undefined] : streams) {
+    for (const stream of eachOrAll(streams)) {
       const granted = permissions
         .filter((each) => each.actions.includes(action))
         .filter((each) => (stream === undefined ? each.streams.length === 0 : isAmong(each.streams, stream)));
-      const globs = granted.flatMap((each) => each.namespaces);
-      const isWhole = granted.some((each) => each.namespaces.length === 0);
-      const isPart = namespaces.length > 0 && namespaces.every((glob) => globs.some((by) => isCovered(glob, by)));
-      if (!isWhole && !isPart)
+      const grantedFor = (group?: string): Permission[] => granted.filter((each) => coversGroup(each, action, group));
+      if (!eachOrAll(groups).every((group) => coverNamespaces(grantedFor(group), namespaces)))
         throw new FlotillaError(
           'PERMISSION_DENIED',
           `${field}: ${principal} cannot grant ${action} beyond its own permissions`,
@@ -98,11 +103,28 @@ export function requireCovered({ principal, permissions }: Caller, asked: Permis
     }
 }
 
-function covers(permission: Permission, action: Action, stream: string | undefined): boolean {
+function coverNamespaces(granted: readonly Permission[], namespaces: readonly string[]): boolean {
+  if (granted.some((each) => each.namespaces.length === 0)) return true;
+  const globs = granted.flatMap((each) => each.namespaces);
+  return namespaces.length > 0 && namespaces.every((glob) => globs.some((by) => isCovered(glob, by)));
+}
+
+function covers(permission: Permission, action: Action, stream: string | undefined, group?: GroupTarget): boolean {
   const { actions, streams, namespaces } = permission;
-  if (!actions.includes(action)) return false;
+  if (!actions.includes(action) || !coversGroup(permission, action, group)) return false;
   if (stream === undefined) return !OF_THE_CLUSTER.has(action) || streams.length + namespaces.length === 0;
   return isAmong(streams, stream);
+}
+
+function coversGroup(permission: Permission, action: Action, group: GroupTarget | undefined): boolean {
+  if (action === 'append' || !namesGroups(permission) || group === ANY_GROUP) return true;
+  const name = group?.toLowerCase();
+  return permission.groups?.some((each) => each.toLowerCase() === name) === true;
+}
+
+function groupsHint({ permissions }: Caller, action: Action, stream: string | undefined): string {
+  const names = permissions.flatMap((each) => (covers(each, action, stream, ANY_GROUP) ? (each.groups ?? []) : []));
+  return names.length === 0 ? '' : ` outside its consumer groups (${names.join(', ')})`;
 }
 
 function isAmong(streams: readonly string[], stream: string): boolean {

@@ -1,6 +1,7 @@
+import type { VersionView } from '../routing/version-gate.js';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
 import type { TokenKeys } from '../../security/index.js';
-import { checkPermissions, type UncheckedPermission } from './access.js';
+import { checkPermissions, requireEnforceable, type UncheckedPermission } from './access.js';
 import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
 import { requireCaller, requireCovered } from './authorize.js';
 import type { LogIn } from './log-in.js';
@@ -33,8 +34,10 @@ export interface TokenOptions {
 /** Logging in, and tokens: what can be handed on, expires by itself, and allows no more than what it was made for. */
 export class TokenUseCases {
   private readonly options: TokenOptions;
+  private readonly view: VersionView;
 
-  constructor(options: TokenOptions) {
+  constructor(options: TokenOptions, view: VersionView) {
+ this.view = view;
     this.options = options;
   }
 
@@ -55,6 +58,7 @@ export class TokenUseCases {
     if (holder.account === undefined)
       throw invalidArgument('a token requires a user or an API key; log in as a user or authenticate with an API key');
     for (const [at, permission] of (allowed ?? []).entries()) requireCovered(holder, permission, `permissions[${at}]`);
+    await requireEnforceable(this.view, allowed ?? []);
     const expiresMs = Math.min(endMs, holder.expiresMs ?? endMs);
     // What is made of a token allows no more than that one does.
     const may = allowed ?? (holder.expiresMs === undefined ? undefined : holder.permissions);

@@ -130,7 +130,7 @@ export class MemberSession {
   private async join(request: JoinRequest): Promise<void> {
     if (this.joined !== undefined) throw invalidArgument('join: this consumer has already joined');
     const { streams, caller, calls } = this.options;
-    const scope = namespacesFor(caller, 'consume', request.stream);
+    const scope = namespacesFor(caller, 'consume', request.stream, request.group);
     const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
       await pointingAtLeader(streams, stream, async () => {

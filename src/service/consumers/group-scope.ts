@@ -1,14 +1,20 @@
 /** Consumer groups for a caller that may see only some namespaces: it knows of those groups that select no others. */
-import { FlotillaError } from '../../base/index.js';
+import { type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { isCoveredBy, type Scope } from '../auth/authorize.js';
+import { isCoveredBy, isPermitted, namespacesFor, uncounted, type Scope } from '../auth/authorize.js';
 import { groupOf } from './group-info.js';
 
 export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: Scope | undefined): boolean {
   return scope === undefined || selectsWithin(settings.filter, scope);
+}
+
+/** A caller's namespaces can differ from one group to the next. */
+export function isListedFor(caller: Caller, stream: string, group: Pick<ConsumerGroup, 'name' | 'settings'>): boolean {
+  if (!isPermitted(caller, 'read', stream, group.name)) return false;
+  return isVisible(group, namespacesFor(uncounted(caller), 'read', stream, group.name));
 }
 
 /** Throws NOT_FOUND, in the same words for a group that is not there and for one that the caller may not see. */

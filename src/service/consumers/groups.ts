@@ -8,7 +8,7 @@ import {
   type Settlement,
   type Stream,
 } from '../../stream/index.js';
-import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
+import { ANY_GROUP, authorize, namespacesFor, type Scope } from '../auth/authorize.js';
 import type { Intake } from '../produce/intake.js';
 import { Reader, type Reading } from '../read/reading.js';
 import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
@@ -28,7 +28,7 @@ import {
   settingsOf,
 } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
-import { filterWithin, isVisible, requireManageable, requireVisible } from './group-scope.js';
+import { filterWithin, isListedFor, isVisible, requireManageable, requireVisible } from './group-scope.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { changePause } from './pause.js';
 
@@ -69,9 +69,10 @@ interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
 /** Every worker calls `create` when it starts, so it counts only a short backlog. */
 const COUNTED_AT_CREATION = 2000;
 
-const MANAGING = { action: 'manage', isNarrowed: true } as const;
-const CONSUMING = { action: 'consume', isNarrowed: true } as const;
-const LOOKING = { action: 'read', isRead: true, isNarrowed: true } as const;
+const OF_ONE_GROUP = { isNarrowed: true, groupOf: ({ name }: GroupName) => name } as const;
+const MANAGING = { action: 'manage', ...OF_ONE_GROUP } as const;
+const CONSUMING = { action: 'consume', ...OF_ONE_GROUP } as const;
+const LOOKING = { action: 'read', isRead: true, ...OF_ONE_GROUP } as const;
 
 /** Consumer groups: what the leader of their stream does for their members, and for who looks after them. */
 export class GroupUseCases {
@@ -108,7 +109,9 @@ export class GroupUseCases {
     this.options = options;
     this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
     this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
-    this.list = leader.define({ name: 'groups.list', ...LOOKING, run: onConfirmedLeader(list) });
+    const listOnLeader = leader.define<Pick<GroupName, 'stream'>, GroupInfo[]>({ name: 'groups.list', ...LOOKING, groupOf: () => ANY_GROUP, run: onConfirmedLeader(list) });
+    this.list = async (caller, request, signal) =>
+      (await listOnLeader(caller, request, signal)).filter((group) => isListedFor(caller, request.stream, group));
     this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
     this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
     const pausing = (name: string, isPaused: boolean): LeaderCall<GroupName, GroupInfo> => {
@@ -133,7 +136,7 @@ export class GroupUseCases {
       sinceVersion4(
         options.view,
         ({ copyIds }) => copyIds && 'selecting parked events by id',
-        leader.define({ name, ...MANAGING, run: unparking(isReplay) }),
+        leader.define({ name, ...MANAGING, groupOf: ({ group }) => group, run: unparking(isReplay) }),
       );
     this.replay = defineUnpark('groups.replay', true);
     this.drop = defineUnpark('groups.drop', false);
@@ -146,7 +149,7 @@ export class GroupUseCases {
     request: ParkedRequest,
     signal: AbortSignal,
   ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-    const scope = namespacesFor(caller, 'read', request.stream);
+    const scope = namespacesFor(caller, 'read', request.stream, request.group);
     const { streams, reading } = this.options;
     const stream = await findStream(streams, request.stream);
     reading.enter();
@@ -159,8 +162,8 @@ export class GroupUseCases {
 
   /** A member of a group, from its first request until it leaves. */
   async consume(caller: Caller, call: MemberStream): Promise<void> {
-    // On which stream shows when it joins.
-    authorize(caller, 'consume');
+    // The stream and the group are checked when the consumer joins.
+    authorize(caller, 'consume', undefined, ANY_GROUP);
     const { intake, onSubscribed } = this.options;
     intake.requireOpen();
     const join = (member: MemberStream): Promise<void> =>

@@ -1,6 +1,6 @@
 import { type Action, type ActorId, type Caller, FlotillaError, type LogIndex } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
-import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
+import { authorize, type GroupTarget, namespacesFor, type Scope } from '../auth/authorize.js';
 import { findStream, type Led, pointingAtLeader, type Streams } from '../streams/streams.js';
 import type { Elsewhere } from './elsewhere.js';
 import { type NewCall, type RelayedCalls, withoutDoubt } from './relayed-calls.js';
@@ -14,6 +14,8 @@ export interface LeaderUseCase<Request, Answer, What extends Led = Stream> {
   readonly isRead?: true;
   /** It also serves callers that may see only some namespaces: `run` gets their scope. */
   readonly isNarrowed?: true;
+  /** Opens the call to permissions that name consumer groups. */
+  readonly groupOf?: (request: NoInfer<Request>) => GroupTarget;
   /** On the leader. Request and answer are plain data. */
   readonly run: (
     led: What,
@@ -74,10 +76,11 @@ export class LeaderCalls {
     find: (request: Request) => Promise<What>,
     useCase: LeaderUseCase<Request, Answer, What>,
   ): LeaderCall<Request, Answer> {
-    const { name, action, isRead, isNarrowed, run } = useCase;
+    const { name, action, isRead, isNarrowed, groupOf, run } = useCase;
     const call: LeaderCall<Request, Done<Answer>> = async (caller, request, signal) => {
-      if (isNarrowed !== true) authorize(caller, action, request.stream);
-      const scope = isNarrowed && namespacesFor(caller, action, request.stream);
+      const group = groupOf?.(request);
+      if (isNarrowed !== true) authorize(caller, action, request.stream, group);
+      const scope = isNarrowed && namespacesFor(caller, action, request.stream, group);
       // Only once: where the replica has gone meanwhile, what was done must not be answered with a refusal.
       const led = await find(request);
       const answer = await pointingAtLeader(this.streams, led, async () => {

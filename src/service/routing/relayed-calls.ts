@@ -1,4 +1,4 @@
-import { ACTIONS, type ActorId, assert, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { knownPermission, type ActorId, assert, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
 import { permissionToProto } from '../../wire/index.js';
 
@@ -63,12 +63,7 @@ export class RelayedCalls {
     const answering = this.answering.get(name);
     if (answering === undefined)
       throw new FlotillaError('UPGRADE_NEEDED', `the leader does not support ${JSON.stringify(name)}: upgrade it`);
-    // A newer node may know of further actions.
-    const known = permissions.map(({ actions, ...of }) => ({
-      ...of,
-      actions: ACTIONS.filter((action) => actions.includes(action)),
-    }));
-    await answering.answer({ principal, permissions: known, via: relay.from }, relay);
+    await answering.answer({ principal, permissions: permissions.map(knownPermission), via: relay.from }, relay);
   }
 
   /** One question and one answer. */

@@ -10,7 +10,7 @@ import {
 } from '../../machine/stream/index.js';
 import { type NamespaceCount, notOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
+import { ANY_GROUP, authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
 import { Reader, type Reading } from '../read/reading.js';
 import type { Calls } from '../routing/calls.js';
@@ -113,8 +113,8 @@ export class StreamUseCases {
 
   /** All streams that the caller may read, in the order in which they were made. */
   async list(caller: Caller): Promise<readonly StreamSummary[]> {
-    authorize(caller, 'read');
-    return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name));
+    authorize(caller, 'read', undefined, ANY_GROUP);
+    return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name, ANY_GROUP));
   }
 
   /** Deletes a stream with all that it holds, on every node; a node that is away does so when it is back. */

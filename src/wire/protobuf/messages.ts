@@ -120,6 +120,6 @@ function chunkSizeFor(compression: Compression, bytes: Uint8Array, bytesMax: num
 const GZIP_BYTES_MIN = 18;
 const CHUNK_BYTES = 16 * 1024;
 
-export function permissionToProto({ actions, streams, namespaces }: Permission): ProtoPermission {
-  return { actions: [...actions], streams: [...streams], namespaces: [...namespaces] };
+export function permissionToProto({ actions, streams, namespaces, groups = [] }: Permission): ProtoPermission {
+  return { actions: [...actions], streams: [...streams], namespaces: [...namespaces], groups: [...groups] };
 }

@@ -54,6 +54,8 @@ async function rejectsNewDeliveryOptions(client: FlotillaClient): Promise<void> 
     client.cancelScheduled('1.1'),
     client.group('new').pause(),
     client.projection('new').run(() => undefined),
+    client.access.createKey('limited', [{ actions: ['consume'], groups: ['new'] }]),
+    client.access.createUser('limited', 'long enough', [{ actions: ['consume'], groups: ['new'] }]),
     client.webhook('new').create({ url, glob: '/none', uniqueIds: true }),
     client.webhook('new').set({ headers: { 'x-tenant': '7' } }),
   ];

@@ -159,6 +159,23 @@ describe('the console on a secured cluster', () => {
     await tab.sees('requires the admin permission');
   });
 
+  it('creates a key that sees only its consumer group', async () => {
+    for (const name of ['invoices', 'parcels']) await clientOf().group(name).create();
+    await using tab = await openAsAdmin('#/access');
+    await tab.submit('Create API key', { Name: 'clerk', 'Read events': true, 'Consumer groups': 'invoices' });
+    const secret = await tab.text(tab.dialog.locator('pre'));
+    await tab.button('Done').click();
+    await tab.sees('for groups invoices', tab.row('clerk'));
+
+    await using clerk = await open();
+    await clerk.button('API key').click();
+    await clerk.fill({ 'API key or token': secret });
+    await clerk.button('Log in').click();
+    await clerk.link('Consumer groups').click();
+    await clerk.sees('invoices');
+    assert.doesNotMatch(await clerk.text(), /parcels|Scheduled|Settings/);
+  });
+
   it('shows a secret once, hides what the key may not do, and ends its session on revocation', async () => {
     await clientOf().append([{ namespace: '/public/1' }, { namespace: '/private/1' }]);
     await using tab = await openAsAdmin('#/access');
