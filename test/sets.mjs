@@ -71,6 +71,7 @@ export const LONG = [
   'test/migrate/backups.test.ts',
   'test/migrate/directory.test.ts',
   'test/cluster/compat/node-surface.test.ts',
+  'test/cluster/compat/old-node.test.ts',
   'test/cluster/compat/released-clients.test.ts',
   'test/cluster/compat/rolling-upgrade.test.ts',
   'test/group-zero/random.test.ts',

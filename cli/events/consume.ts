@@ -87,11 +87,11 @@ export interface ConsumeJob
 }
 
 /** What is to be read; a wrong command line ends here. */
-export async function jobOf(settings: Settings, mode: ConsumeJob): Promise<ConsumeJob> {
+export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = false } = {}): Promise<ConsumeJob> {
   const idOf = (name: string): string | undefined => settings.checkedText(name, (text) => parseEventId(text, name));
   const nowMs = Date.now();
   const job = {
-    ...(await filterOf(settings)),
+    ...(await filterOf(settings, { isStored })),
     channel: settings.checkedText('channel', (text) => checkChannelName(text, 'channel')),
     startAfter: idOf('start-after'),
     startAt: idOf('start-at'),

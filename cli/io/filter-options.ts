@@ -21,15 +21,17 @@ export function addFilterOptions(command: Command): Command {
 /** What they select; a wrong command line ends here. */
 export async function filterOf(
   settings: Settings,
+  { isStored = false } = {},
 ): Promise<{ readonly [Key in keyof FilterTexts]: FilterTexts[Key] | undefined }> {
   // Loaded only now, as the client is: that takes its time.
-  const { compileFilter } = await import('../../src/wire/index.js');
+  const { checkFilterToStore, compileFilter } = await import('../../src/wire/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
   const [types, where] = [settings.list('type'), settings.list('where')];
   const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;
   settings.checked('namespace', () => compileFilter({ globs }));
   settings.checked('exclude', () => compileFilter({ exclude }));
-  settings.checked('where', () => compileFilter({ globs, exclude, types, where, ignoreCase }));
+  const check = isStored ? checkFilterToStore : compileFilter;
+  settings.checked('where', () => check({ globs, exclude, types, where, ignoreCase }));
   for (const text of [...(globs ?? []), ...(exclude ?? [])]) warnOfList(text);
   for (const type of types ?? [])
     if (/[,*|]/.test(type)) warn(`--type ${type} is one exact type; repeat the flag for several`);

@@ -6,7 +6,7 @@ import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
-import { FILTER_KINDS, type FilterInfo, type FilterOptions, filterInfoFrom, filterOf } from './read/filter-options.js';
+import { FILTER_KINDS, type FilterInfo, type FilterOptions, filterInfoFrom, storedFilterOf } from './read/filter-options.js';
 
 const CHANNEL = proto.ChannelServiceDefinition;
 
@@ -38,7 +38,7 @@ export class Channel {
    */
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
-    const request = { ...this.named(), filter: filterOf(filter) };
+    const request = { ...this.named(), filter: storedFilterOf(filter) };
     // An attempt whose outcome is unknown may have made it: then the next one finds it.
     const goesOn = ({ uncertain }: FlotillaError): boolean => uncertain;
     const asking = { goesOn, signal: signalOf(options) };

@@ -4,7 +4,7 @@ import type { proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { timeOf } from '../read/bounds.js';
-import { FILTER_KINDS, type FilterOptions, filterOf } from '../read/filter-options.js';
+import { FILTER_KINDS, type FilterOptions, storedFilterOf } from '../read/filter-options.js';
 import { warnOnce } from '../warnings.js';
 import { durationOf, wholeNumberOf } from './numbers.js';
 
@@ -75,7 +75,7 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
     if (value === 0 && name in SETTINGS) warnOnce(`${name}: 0 is ignored; the smallest value is 1`);
   const order = wordOf(options.order, ORDERS, 'order');
   return {
-    filter: FILTER.some((name) => options[name] !== undefined) ? filterOf(options) : undefined,
+    filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options) : undefined,
     order: order === undefined ? 0 : ORDERS.indexOf(order) + 1,
     ackTimeoutMs: durationOf(ackTimeoutMs, 'ackTimeoutMs'),
     maxDeliveries: wholeNumberOf(maxDeliveries, 'maxDeliveries'),

@@ -1,4 +1,5 @@
-import { compileFilter, type proto } from '../../wire/index.js';
+import { warnOnce } from '../warnings.js';
+import { checkFilterToStore, compileFilter, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 
@@ -42,16 +43,27 @@ export function filterInfoFrom({ globs, exclude, types, where, ignoreCase }: pro
 }
 
 /** Throws INVALID_ARGUMENT, which names the option. */
-export function filterOf({ glob, exclude, type, where, ignoreCase = false }: FilterOptions): proto.Filter {
-  const filter = {
+export function filterOf(options: FilterOptions): proto.Filter {
+  const filter = termsOf(options);
+  compileFilter(filter);
+  return filter;
+}
+
+/** Like {@link filterOf}, for a consumer group, channel or webhook, which may exist since an earlier release. */
+export function storedFilterOf(options: FilterOptions): proto.Filter {
+  const filter = termsOf(options);
+  for (const problem of checkFilterToStore(filter)) warnOnce(problem);
+  return filter;
+}
+
+function termsOf({ glob, exclude, type, where, ignoreCase = false }: FilterOptions): proto.Filter {
+  return {
     globs: textsOf(glob, 'glob'),
     exclude: textsOf(exclude, 'exclude'),
     types: textsOf(type, 'type'),
     where: textsOf(where, 'where'),
     ignoreCase,
   };
-  compileFilter(filter);
-  return filter;
 }
 
 function textsOf(value: string | readonly string[] | undefined, field: string): string[] {
