@@ -226,16 +226,19 @@ export class FlotillaError extends Error {
   readonly leader: string | undefined;
   /** The minimum time to wait before retrying, if known. */
   readonly retryAfterMs: number | undefined;
+  /** Present if the call had no effect, although its code alone would leave that open. */
+  declare readonly hadNoEffect?: true;
 
   constructor(
     code: ErrorCode,
     message: string,
-    options: { cause?: unknown; leader?: string | undefined; retryAfterMs?: number | undefined } = {},
+    options: { cause?: unknown; leader?: string | undefined; retryAfterMs?: number | undefined; hadNoEffect?: boolean } = {},
   ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
     this.leader = options.leader;
     this.retryAfterMs = options.retryAfterMs;
+    if (options.hadNoEffect === true) this.hadNoEffect = true;
   }
 
   /** Makes `instanceof` work across `flotilla` and `flotilla/client`, which each bundle this class. */
@@ -253,7 +256,7 @@ export class FlotillaError extends Error {
   /** True if the call may have taken effect. Read-only calls are still safe to retry. */
   get uncertain(): boolean {
     const row: ErrorRow = ERRORS[this.code];
-    return row.uncertain === true;
+    return row.uncertain === true && this.hadNoEffect !== true;
   }
 }
 

@@ -71,7 +71,7 @@ export class QuarantinedReplicas {
   /** Throws DATA_LOSS if the quarantined replica was the stream's only one. */
   requireOtherCopy(entry: CatalogueEntry): void {
     const note = this.quarantine.notes.get(entry.group);
-    if (note !== undefined && this.isOnlyCopy(entry)) throw new FlotillaError('DATA_LOSS', this.lossOf(entry, note));
+    if (note !== undefined && this.isOnlyCopy(entry)) throw new FlotillaError('DATA_LOSS', this.lossOf(entry, note), { hadNoEffect: true });
   }
 
   private isOnlyCopy(entry: CatalogueEntry): boolean {
@@ -80,7 +80,6 @@ export class QuarantinedReplicas {
     return !isElsewhere && (groups.group(entry.group)?.leader ?? this.self) === this.self;
   }
 
-  /** The client recognizes the start of this message, and does not retry the append. */
   private lossOf({ name }: CatalogueEntry, { path }: Pick<QuarantineNote, 'path'>): string {
     const command = this.replication.cluster.state.members.length === 1 ? 'repair' : 'salvage';
     return (

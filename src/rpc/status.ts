@@ -6,6 +6,7 @@ import { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconne
 /** Trailers of a failed call: our stable code, and HOST:PORT of the leader where it is known. */
 const CODE_TRAILER = 'flotilla-code';
 const LEADER_TRAILER = 'flotilla-leader';
+const NO_EFFECT_TRAILER = 'flotilla-no-effect';
 /** Milliseconds before the next attempt; gRPC's own name: clients with a retry policy of theirs obey it. */
 const RETRY_TRAILER = 'grpc-retry-pushback-ms';
 
@@ -28,10 +29,11 @@ export function isUnknownMethod({ cause }: FlotillaError): boolean {
 
 /** The status that a failed handler answers with. */
 export function statusFromError(error: unknown): StatusObject {
-  const { code, message, leader, retryAfterMs } = publicError(error);
+  const { code, message, leader, retryAfterMs, hadNoEffect } = publicError(error);
   const metadata = metadataOf({ [CODE_TRAILER]: code });
   if (leader !== undefined && /^[\x21-\x7e]+$/.test(leader)) metadata.set(LEADER_TRAILER, leader);
   if (retryAfterMs !== undefined) metadata.set(RETRY_TRAILER, String(retryAfterMs));
+  if (hadNoEffect === true) metadata.set(NO_EFFECT_TRAILER, 'true');
   return { code: GrpcStatus[ERRORS[code].grpc], details: transportable(message), metadata };
 }
 
@@ -118,7 +120,7 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
     return new FlotillaError(told, details, {
       cause: failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
       leader: textOf(metadata, LEADER_TRAILER),
-      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined,
+      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined, hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
     });
   if (!mayHaveBeenSent(failed))
     return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${whyUnconnected(details)}`, {

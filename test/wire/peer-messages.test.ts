@@ -100,6 +100,23 @@ for (const message of messages) {
   });
 }
 
+test('replica ids survive the wire, and an original replica has none', () => {
+  const ids = [undefined, 1, 2 ** 48 - 1];
+  for (const message of [...messages, append([])])
+    for (const fromReplica of ids)
+      for (const toReplica of ids) {
+        const sent = { ...message, fromReplica, toReplica };
+        assert.deepEqual(overTheWire(sent).message, (fromReplica ?? toReplica) === undefined ? message : sent);
+      }
+});
+
+test('a replica notice distinguishes no rejection from the rejection of an original replica', () => {
+  for (const rejected of [undefined, 0, 2 ** 48 - 1]) {
+    const notice: Message = { type: 'replica-notice', term: term(0), rejected, fromReplica: 7, toReplica: undefined };
+    assert.deepEqual(overTheWire(notice).message, notice);
+  }
+});
+
 test('an append comes back with its records opened', () => {
   const records = chain([1, 1, 4]);
   const arrived = overTheWire(append(records), records);

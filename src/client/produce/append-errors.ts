@@ -21,8 +21,3 @@ export function tooLateToSend(last: FlotillaError | undefined): FlotillaError {
   const message = `not appended: too little of the timeout was left to send the events: ${why}`;
   return new FlotillaError(code, message, { cause: last, leader: last?.leader });
 }
-
-/** Whether a batch may have been appended despite this error. A quarantined stream rejects it before proposing it. */
-export function isUncertain({ uncertain, code, message }: FlotillaError): boolean {
-  return uncertain && !(code === 'DATA_LOSS' && message.includes(' is unavailable: its only replica'));
-}

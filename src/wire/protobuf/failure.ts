@@ -5,17 +5,18 @@ import type * as proto from './proto.js';
 const UNKNOWN_COLUMN = 'packed.body: not a batch body: it has 11 elements';
 
 /** Why one thing of many on a stream has failed. */
-export function failureToProto({ code, message, leader = '', retryAfterMs = 0 }: FlotillaError): proto.Failure {
-  return { code, message, leader, retryAfterMs };
+export function failureToProto(error: FlotillaError): proto.Failure {
+  const { code, message, leader = '', retryAfterMs = 0, hadNoEffect = false } = error;
+  return { code, message, leader, retryAfterMs, hadNoEffect };
 }
 
 /** The inverse of {@link failureToProto}. A code that this version doesn't know says nothing certain. */
-export function failureFromProto({ code, message, leader, retryAfterMs }: proto.Failure): FlotillaError {
+export function failureFromProto({ code, message, leader, retryAfterMs, hadNoEffect }: proto.Failure): FlotillaError {
   if (message === UNKNOWN_COLUMN)
     return new FlotillaError('UPGRADE_NEEDED', 'a node does not support scheduled delivery; upgrade to 0.2.0 or later');
   const known = isErrorCode(code) ? code : 'OUTCOME_UNKNOWN';
   return new FlotillaError(known, message, {
     leader: leader || undefined,
-    retryAfterMs: retryAfterMs || undefined,
+    retryAfterMs: retryAfterMs || undefined, hadNoEffect,
   });
 }

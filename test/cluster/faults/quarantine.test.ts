@@ -144,7 +144,11 @@ test(
     assert.match((await two.http('/readyz'))?.text ?? '', /stream \\"b\\" was quarantined.*waiting to be admitted/);
     const { stdout } = await cluster.command(one, ['cluster', 'status']);
     assert.match(stdout, /actor 2 quarantined its replica of stream "b" in .*damaged-\d \(replacement: waiting\)/);
-    for (const node of cluster.nodes) await assert.rejects(read(node, 'c'), { code: 'DATA_LOSS' });
+    for (const node of cluster.nodes) {
+      const lost = { code: 'DATA_LOSS', uncertain: false };
+      await assert.rejects(read(node, 'c'), lost);
+      await assert.rejects(cluster.client({ hosts: node.address, stream: 'c' }).produce({ namespace: '/x' }), lost);
+    }
 
     for (const name of ['b', 'c']) await cluster.client().deleteStream(name);
     await until('the quarantine ends', async () => (await metric(two, 'quarantined_replicas')) === 0);
@@ -166,7 +170,7 @@ test(
       await streams.append(1, ['b']);
       await streams.requireComplete(['b']);
       for (const stream of refused) {
-        const expected = { code: 'DATA_LOSS', message: /flotilla repair/ };
+        const expected = { code: 'DATA_LOSS', message: /flotilla repair/, uncertain: false };
         await assert.rejects(read(node, stream), expected);
         await assert.rejects(cluster.client({ stream }).produce({ namespace: '/x', data: '' }), expected);
         assert.ok((await node.http('/readyz'))?.text.includes(`stream \\"${stream}\\" is unavailable`));
