@@ -193,9 +193,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
       options.stopTimeoutMs === undefined ? undefined : durationOf(options.stopTimeoutMs, 'stopTimeoutMs');
     try {
       await this.create({ signal: options.signal });
-      const running = new Worker({ context, name, form }, { ...options, stopTimeoutMs }).run();
-      context.workers?.add(running);
-      await running.finally(() => context.workers?.delete(running));
+      await new Worker({ context, name, form }, { ...options, stopTimeoutMs }).run();
       throw clientClosed();
     } catch (error) {
       if (options.signal?.aborted !== true) throw error;

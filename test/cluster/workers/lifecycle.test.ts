@@ -122,6 +122,21 @@ test(
 );
 
 test(
+  'a handler that outlasts close() keeps its event and acknowledges it',
+  withStream(async (client) => {
+    await client.produce({ namespace: '/slow' });
+    const seen: unknown[] = [];
+    const running = client.group('g').run(async (delivery) => {
+      await client.close();
+      await delivery.acknowledge();
+      seen.push(delivery.signal.aborted, delivery.isSettled);
+    });
+    await assert.rejects(running, { code: 'CANCELLED' });
+    assert.deepEqual(seen, [false, true]);
+  }),
+);
+
+test(
   'a confirmed acknowledgement is final, and its namespace waits for the handler',
   withStream(async (client) => {
     await client.append([{ namespace: '/a' }, { namespace: '/a' }]);
