@@ -71,6 +71,18 @@ describe('compression over HTTP', () => {
     assert.deepEqual(taken, ['/a', '/b', '/c', '/d', '/e']);
   });
 
+  it('accepts zero padding after a gzip body, but no data after the padding', async () => {
+    const taken: string[] = [];
+    const url = await taking(taken);
+    const member = gzipSync('{"namespace":"/a"}\n');
+    for (const bytes of [1, 512, 500_000]) {
+      const padded = Buffer.concat([member, Buffer.alloc(bytes)]);
+      assert.equal((await post(url, padded)).status, 201);
+      assert.equal((await post(url, Buffer.concat([padded, member]))).status, 400);
+    }
+    assert.deepEqual(taken, ['/a', '/a', '/a']);
+  });
+
   it('zstd is taken where this Node.js has it', async () => {
     const taken: string[] = [];
     const url = await taking(taken);

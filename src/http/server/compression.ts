@@ -14,6 +14,8 @@ const ZSTD_WINDOW_LOG_MAX = 100;
 const ZSTD_WINDOW_LOG = 21;
 
 const PIECE_BYTES = 64 * 1024;
+/** Tools that write fixed blocks pad a gzip file with zeros. */
+const PADDING_BYTES = 1024 * 1024;
 
 interface Encoding {
   /** What it remembers of a body. */
@@ -61,19 +63,33 @@ export function decoded(request: IncomingMessage): Decoded {
   return { pieces: decodeAll(encoding), windowBytes: encoding.windowBytes, close: () => decoder?.destroy() };
 }
 
-/** Fails unless the decoder consumes all input. By default, zlib ignores some trailing data. */
+/** Fails unless the decoder consumes all input but some zero padding. By default, zlib ignores more trailing data. */
 async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): AsyncGenerator<Buffer, void, void> {
   let bytes = 0;
+  let unpaddedBytes = 0;
   async function* counted(): AsyncGenerator<Buffer, void, void> {
     for await (const piece of input) {
+      const last = piece.findLastIndex((byte) => byte !== 0);
+      if (last !== -1) unpaddedBytes = bytes + last + 1;
       bytes += piece.byteLength;
       yield piece;
     }
   }
+  const source = counted();
+  // Without `return`, the source stays open if the decoder ends early.
+  const borrowed = { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) };
   // Errors surface when the decoder is read.
-  pipeline(Readable.from(counted()), decoder, () => undefined);
-  yield* decoder;
-  if (decoder.bytesWritten < bytes) throw new EncodingError('unexpected data after the end');
+  pipeline(Readable.from(borrowed), decoder, () => undefined);
+  try {
+    yield* decoder;
+    for (let isDone = false; !isDone; ) {
+      isDone = (await source.next()).done === true;
+      if (unpaddedBytes > decoder.bytesWritten || bytes > decoder.bytesWritten + PADDING_BYTES)
+        throw new EncodingError('unexpected data after the end');
+    }
+  } finally {
+    source.return().catch(() => undefined);
+  }
 }
 
 /** Whether a body was not what its encoding says, by what went wrong when it was read. */
