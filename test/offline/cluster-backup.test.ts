@@ -66,6 +66,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
   const app = await admin.access.createKey('app', [{ actions: ['consumer'] }], { rateLimits: ['read=100/s'] });
   const revoked = await admin.access.createKey('revoked', [{ actions: ['admin'] }]);
   const limited = await admin.access.createKey('limited', [{ actions: ['admin'], streams: ['orders'] }]);
+  const clerk = await admin.access.createKey('clerk', [{ actions: ['read'], groups: ['billing'] }]);
   await admin.access.revokeKey('revoked');
   await admin.access.createUser('ann', PASSWORD, [{ actions: ['read'] }]);
   const [before, { incarnation }] = [await stateOf(admin), await admin.stream()];
@@ -73,7 +74,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
 
   const backup = join(root, 'backup');
   const command = ['backup', '--all', backup, '-H', old.address, '--cluster-key', path];
-  assert.match((await runCli(command)).stdout, /Users: 1, API keys: 2/);
+  assert.match((await runCli(command)).stdout, /Users: 1, API keys: 3/);
   for (const { secret: apiKey } of [app, limited])
     await assert.rejects(old.client({ ca, apiKey }).readCatalogue(), { code: 'PERMISSION_DENIED' });
   assert.match((await runCli([...command, '--api-key', limited.secret])).stderr, /does not back up users and API keys/);
@@ -83,7 +84,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
   }
   await old.stop();
 
-  assert.match((await runCli(['restore', backup, '-d', join(root, 'new'), '-A', '1'])).stdout, /Users: 1, API keys: 2/);
+  assert.match((await runCli(['restore', backup, '-d', join(root, 'new'), '-A', '1'])).stdout, /Users: 1, API keys: 3/);
   const node = await runNode(t, join(root, 'new'), flags);
   const application = node.client({ ca, apiKey: app.secret, stream: 'orders' });
   assert.notEqual((await application.stream()).incarnation, incarnation);
@@ -94,6 +95,8 @@ test('after restoring a secured cluster, old credentials work and groups continu
   await deliveries.return();
   await assert.rejects(application.produce({ namespace: '/a' }), { code: 'PERMISSION_DENIED' });
   await assert.rejects(node.client({ ca, apiKey: revoked.secret }).streams(), { code: 'UNAUTHENTICATED' });
+  const visible = await node.client({ ca, apiKey: clerk.secret, stream: 'orders' }).groups();
+  assert.equal(visible.map(({ name }) => name).join(), 'billing');
   const { token } = await node.client({ ca }).access.createToken({ user: 'ann', password: PASSWORD });
   assert.deepEqual(await linesOf(node.client({ ca, token, stream: 'orders' })), before.events);
 });

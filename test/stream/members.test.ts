@@ -33,6 +33,23 @@ test('a learner is brought in, is told which the others are, and votes once it h
   }
 });
 
+test('every node counts the replicas at a commit by the voters of that time', async () => {
+  const cluster = await elected([4, 5]);
+  const { group } = cluster.stream(1);
+  const indexes = [group.commitIndex];
+  const change = async (...args: Parameters<typeof group.members.change>): Promise<void> => {
+    const changed = fateOf(group.members.change(...args));
+    await cluster.advance(200);
+    assert.equal(changed.state, 'resolved');
+    indexes.push(group.commitIndex);
+  };
+  const countsAt = (actor: number) => indexes.map((at) => cluster.stream(actor).group.members.replicasAtCommit(at));
+  await change([voter(4), voter(5)], [memberOf(actorId(4)), memberOf(actorId(5))]);
+  for (const actor of [1, 2]) assert.deepEqual(countsAt(actor), [2, 3]);
+  await change([2, 3, 4, 5].map(removed));
+  assert.deepEqual(countsAt(1), [1, 1, 1]);
+});
+
 test('the members are the same after a restart', async () => {
   const cluster = await elected();
   const change = fateOf(cluster.stream(1).group.members.change([voter(4), removed(3)], [memberOf(actorId(4))]));

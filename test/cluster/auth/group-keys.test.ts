@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import type { FlotillaClient, Grant } from '../../../src/client/index.js';
+import { NODE_NAME } from '../../../src/rpc/index.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { getOverTls } from '../../support/processes/secure-cluster.js';
+import { until } from '../../support/until.js';
+import { toArray } from '../compat/to-array.js';
+
+const DENIED = { code: 'PERMISSION_DENIED' };
+const namesOf = (items: readonly { name: string }[]): string[] => items.map(({ name }) => name);
+
+let cluster: Cluster;
+let admin: FlotillaClient;
+let keys = 0;
+
+function http(actor: number, secret: string, path: string, body?: object) {
+  const headers = { authorization: `Bearer ${secret}`, 'content-type': 'application/json' };
+  const url = `https://127.0.0.1:${cluster.node(actor).port + 1000}/v1/${path}`;
+  return getOverTls(url, [cluster.key.ca], headers, NODE_NAME, body && { method: 'POST', body: JSON.stringify(body) });
+}
+
+async function clientWith(secret: string): Promise<FlotillaClient> {
+  for (const actor of [1, 2])
+    await until('the key is known', async () => (await http(actor, secret, 'identity')).status === 200);
+  return cluster.client({ ca: cluster.key.ca, apiKey: secret, stream: 'jobs' });
+}
+
+async function keyWith(...grants: Grant[]) {
+  const { secret } = await admin.access.createKey(`key-${++keys}`, grants);
+  return { secret, client: await clientWith(secret) };
+}
+
+describe('a permission that names consumer groups', () => {
+  before(async () => {
+    cluster = await Cluster.plan({ nodes: 2, isSecure: true });
+    await cluster.start();
+    admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, stream: 'jobs' });
+    // The other node relays every call.
+    await admin.createStream('jobs', { replicas: 1 });
+    await admin.produce({ namespace: '/orders/1' });
+    for (const name of ['billing', 'other']) await admin.group(name, { glob: '/orders/*' }).create();
+    await admin.channel('billing').create();
+  });
+  after(() => cluster.close());
+
+  it('lets a worker create its group, consume and respond', async () => {
+    const run = (line: string) => cluster.command(cluster.node(1), [...line.split(' '), '--cluster-key', cluster.key.path]);
+    const { stdout } = await run('key create worker --allow consume,append --on jobs --group Mail,post');
+    assert.match((await run('key show worker')).stdout, /in jobs for groups Mail, post/);
+    const deliveries = (await clientWith(stdout.trim())).group('mail').deliveries();
+    const receipt = await (await deliveries.next()).value?.respond([{ namespace: '/sent' }]);
+    await deliveries.return();
+    assert.deepEqual([receipt?.count, receipt?.replicas], [1, 1]);
+  });
+
+  it('covers the calls on its groups and nothing else', async () => {
+    const { client } = await keyWith({ actions: ['consumer', 'manage'], groups: ['own', 'billing'] });
+    for (const call of ['create', 'info', 'pause', 'resume', 'delete'] as const) {
+      await client.group('own')[call]();
+      for (const name of ['other', 'missing']) await assert.rejects(client.group(name)[call](), DENIED);
+    }
+    for (const call of [
+      () => client.group('other').set({ maxDeliveries: 2 }),
+      () => client.group('other').reset('end'),
+      () => toArray(client.read()),
+      () => toArray(client.read({ channel: 'billing' })),
+      () => toArray(client.namespaces()),
+      () => toArray(client.scheduled()),
+      () => client.get('1.1'),
+      () => client.channel('billing').delete(),
+      () => client.webhooks(),
+      () => client.setStream({ maxEvents: 1 }),
+      () => client.deleteStream('jobs'),
+      () => client.createStream('own'),
+      () => client.access.createKey('wider', [{ actions: ['read'] }]),
+    ])
+      await assert.rejects(call(), DENIED, String(call));
+  });
+
+  it('applies over HTTP and to relayed calls, with separate namespaces per group', async () => {
+    const root = await keyWith({ actions: ['admin'] });
+    const permissions = [
+      { actions: ['read', 'consume', 'manage'], streams: [], namespaces: [], groups: ['billing'] },
+      { actions: ['read'], streams: [], namespaces: ['/parcels/**'], groups: ['other'] },
+    ];
+    const created = JSON.parse((await http(1, root.secret, 'keys', { name: 'web', permissions })).text);
+    assert.deepEqual([created.permissions, (await admin.access.key('web')).permissions], [permissions, permissions]);
+    await clientWith(created.secret);
+    for (const actor of [1, 2]) {
+      const ask = (path: string, body?: object) => http(actor, created.secret, `streams/jobs/groups${path}`, body);
+      const statuses = async (path: string, body?: object) => [(await ask(`/billing${path}`, body)).status, (await ask(`/other${path}`, body)).status];
+      assert.deepEqual(namesOf(JSON.parse((await ask('')).text).groups), ['billing']);
+      for (const path of ['', '/parked']) assert.deepEqual(await statuses(path), [200, 404], path);
+      for (const path of ['/pull', '/parked/replay']) assert.deepEqual(await statuses(path, {}), [200, 403], path);
+    }
+  });
+
+  it('refuses a join of another group', async () => {
+    const { client } = await keyWith({ actions: ['consume'], groups: ['billing'] });
+    // Skips the creation, which would be refused first.
+    const group = Object.assign(client.group('other'), { create: async () => undefined });
+    await assert.rejects(group.deliveries().next(), { ...DENIED, message: /outside its consumer groups \(billing\)/ });
+  });
+
+  it('can be narrowed by a token, but not widened', async () => {
+    const { client } = await keyWith({ actions: ['read'], groups: ['billing', 'other'] });
+    const tokenFor = (groups: string[]) => client.access.createToken({ permissions: [{ actions: ['read'], groups }] });
+    for (const groups of [[], ['billing', 'third']]) await assert.rejects(tokenFor(groups), DENIED);
+    const narrow = await clientWith((await tokenFor(['billing'])).token);
+    const derived = await clientWith((await narrow.access.createToken()).token);
+    assert.deepEqual(namesOf(await derived.groups()), ['billing']);
+  });
+
+  it('is refused if the names are invalid or would have no effect', async () => {
+    const grants: Grant[] = [
+      { actions: ['admin'], groups: ['a'] },
+      { actions: ['append'], groups: ['a'] },
+      { actions: ['read'], groups: [''] },
+      { actions: ['read'], groups: ['a*'] },
+      { actions: ['read'], groups: [...'abcdefghijklmnopq'] },
+    ];
+    for (const grant of grants) await assert.rejects(keyWith(grant), { code: 'INVALID_ARGUMENT', message: /\.groups/ });
+  });
+});
