@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../../src/base/index.js';
 import type { AccountInfo, Permission } from '../../src/client/index.js';
-import { checkAccountName } from '../../src/event/index.js';
+import { checkAccountName, checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
 import { printResult, tableOf, warn } from '../io/output.js';
@@ -18,7 +18,8 @@ export function addPermissionOptions(command: Command): Command {
     })
     .option('--allow <actions>', 'comma-separated actions and roles to allow; repeatable', collect)
     .option('--on <stream>', 'limit the permission to this stream; repeatable (default: --stream, or all)', collect)
-    .option('-n, --namespace <glob>', 'limit the permission to these namespaces; repeatable (default: all)', collect);
+    .option('-n, --namespace <glob>', 'limit the permission to these namespaces; repeatable (default: all)', collect)
+    .option('--group <name>', 'limit read, consume and manage to this consumer group; repeatable', collect);
 }
 
 export const RATE_LIMIT_HELP = `Rate limits apply per second, minute or hour, as in append=100/s (events) or
@@ -41,7 +42,14 @@ export function permissionOf(settings: Settings): Permission {
     actions: actionsOf(settings),
     streams: streamsOf(settings),
     namespaces: settings.list('namespace') ?? [],
+    groups: groupsOf(settings),
   };
+}
+
+function groupsOf(settings: Settings): readonly string[] {
+  const groups = settings.list('group')?.flatMap((names) => names.split(',')) ?? [];
+  for (const name of groups) settings.checked('group', () => checkGroupName(name, 'group'));
+  return groups;
 }
 
 /** A stream from the environment or a context is a default for reads and writes, and does not limit a permission. */
@@ -96,8 +104,9 @@ export function accountTable(accounts: readonly AccountInfo[]): string {
   return tableOf([['NAME', 'CREATED', 'PERMISSIONS', 'RATE LIMITS'], ...rows]);
 }
 
-function wordsOf({ actions, streams, namespaces }: Permission): string {
+function wordsOf({ actions, streams, namespaces, groups }: Permission): string {
   const on = streams.length === 0 ? [] : [`on ${streams.join(', ')}`];
   const only = namespaces.length === 0 ? [] : [`for ${namespaces.join(', ')}`];
-  return [actions.join(', '), ...on, ...only].join(' ');
+  const within = groups === undefined ? [] : [`in groups ${groups.join(', ')}`];
+  return [actions.join(', '), ...on, ...only, ...within].join(' ');
 }

@@ -50,7 +50,7 @@ const SETTINGS = [
 
 async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start'>> {
   return {
-    ...(await filterOf(settings)),
+    ...(await filterOf(settings, { isStored: true })),
     order: settings.word('order', ORDERS),
     ackTimeoutMs: settings.parsed('ack-timeout', durationOf),
     maxDeliveries: settings.integer('max-deliveries', 1, 1_000_000),
@@ -93,7 +93,8 @@ function listCommand(): Command {
   const command = listingCommand("list a stream's consumer groups", 'Example:\n  $ flotilla group list');
   return command.action(async () => {
     const settings = new Settings(command);
-    const groups = settings.limited(await withReader(settings, (client) => client.groups()));
+    const page = settings.page();
+    const groups = await withReader(settings, (client) => client.groups(page));
     const rows = groups.map((group) => [
       group.name,
       ...Object.values(figuresOf(group)),

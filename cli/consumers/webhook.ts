@@ -74,7 +74,7 @@ const SETTINGS = [
 
 async function settingsOf(settings: Settings): Promise<WebhookChanges> {
   return {
-    ...(await filterOf(settings)),
+    ...(await filterOf(settings, { isStored: true })),
     order: settings.word('order', ORDERS),
     format: settings.word('format', ['json', 'cloudevents']),
     timeoutMs: settings.parsed('timeout', durationOf),
@@ -122,7 +122,8 @@ function listCommand(): Command {
   const command = listingCommand("list a stream's webhooks", help);
   return command.action(async () => {
     const settings = new Settings(command);
-    const webhooks = settings.limited(await withReader(settings, (client) => client.webhooks()));
+    const page = settings.page();
+    const webhooks = await withReader(settings, (client) => client.webhooks(page));
     if (settings.flag('json')) return await printResult(webhooks);
     const rows = webhooks.map((webhook) => [
       webhook.name,

@@ -59,13 +59,14 @@ export function consumeCommand(): Command {
     .option('-g, --group <name>', 'join this consumer group and acknowledge the printed events');
   return command.action(async () => {
     const settings = new Settings(command);
-    const job = await jobOf(settings, {
+    const mode = {
       tail: settings.flag('tail'),
       fromNow: settings.flag('from-now'),
       nonDurable: settings.flag('non-durable'),
       json: settings.flag('json'),
       verbose: settings.flag('verbose'),
-    });
+    };
+    const job = await jobOf(settings, mode, { isStored: settings.isGiven('group') });
     const group = settings.checkedText('group', (text) => checkGroupName(text, 'group'));
     if (group !== undefined) refuseBoundsOfReads(settings);
     if (job.channel !== undefined && group !== undefined)

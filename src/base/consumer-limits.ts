@@ -13,7 +13,7 @@ export const CONSUMER_LIMITS = {
   skipCountMs: 500,
   /** Concurrent log reads for counting, per node. */
   backlogReads: 4,
-  /** The default time that handlers get to finish when their client is closed. */
+  /** How long `close()` waits for running handlers by default. */
   workerCloseMs: 2000,
   /** How long a stopping worker waits for the leader to confirm its last answers. */
   workerLeaveMs: 5000,

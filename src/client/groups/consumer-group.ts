@@ -33,7 +33,7 @@ export interface RunOptions<Out = Event, In = EventInput> {
   readonly signal?: AbortSignal | undefined;
   /**
    * How long running handlers may continue after a stop. Their signals are then aborted, and their events are returned
-   * without using up an attempt. Default: the group's `ackTimeoutMs`, but at most 2 s once the client is closed.
+   * without using up an attempt. Default: the group's `ackTimeoutMs`, of which `close()` waits at most 2 s.
    */
   readonly stopTimeoutMs?: number | undefined;
   /** Called when the handler throws; the event is redelivered. By default, the first failure emits a warning. */

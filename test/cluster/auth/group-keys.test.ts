@@ -47,7 +47,7 @@ describe('a permission that names consumer groups', () => {
   it('lets a worker create its group, consume and respond', async () => {
     const run = (line: string) => cluster.command(cluster.node(1), [...line.split(' '), '--cluster-key', cluster.key.path]);
     const { stdout } = await run('key create worker --allow consume,append --on jobs --group Mail,post');
-    assert.match((await run('key show worker')).stdout, /in jobs for groups Mail, post/);
+    assert.match((await run('key show worker')).stdout, /on jobs in groups Mail, post/);
     const deliveries = (await clientWith(stdout.trim())).group('mail').deliveries();
     const receipt = await (await deliveries.next()).value?.respond([{ namespace: '/sent' }]);
     await deliveries.return();
