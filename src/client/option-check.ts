@@ -12,6 +12,8 @@ export type KindsOf<Options> = { readonly [Key in keyof Options]-?: Kind | 'any'
 interface ExtraKeys {
   /** Keys of a result that programs pass back in. They are accepted without a warning. */
   readonly echoed?: readonly string[];
+  /** Keys of a related call that programs pass the same object to. They only cause a warning. */
+  readonly shared?: readonly string[];
   /** Further keys that this call must not ignore. */
   readonly refused?: RegExp;
   /** The object is often a program's whole configuration, so keys such as `limit` are not meant for this call. */
@@ -25,6 +27,9 @@ interface UnknownKey {
 }
 
 const CACHED_KEYS = 256;
+
+/** Switching one of these off under another name, as in `tls: false`, changes nothing. */
+const OFF_BY_DEFAULT: ReadonlySet<string | undefined> = new Set(['ca', 'tail', 'backwards', 'dryRun']);
 
 /**
  * Creates the check for one kind of object. Throws INVALID_ARGUMENT for a value of the wrong type, for an unknown key
@@ -52,7 +57,9 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
     const { intended, isRestricting } = unknown;
     const meant = intended === undefined ? undefined : options[intended];
     const isRedundant = (): boolean => meant === options[key] || stemOf(key) === stemOf(intended ?? '');
-    const isRefused = meant === undefined ? isRestricting || intended !== undefined : isRestricting && !isRedundant();
+    const isHarmless = extra.shared?.includes(key) === true || (options[key] === false && OFF_BY_DEFAULT.has(intended));
+    const isLost = meant === undefined ? isRestricting || intended !== undefined : isRestricting && !isRedundant();
+    const isRefused = isLost && !isHarmless;
     if (!isRefused && unknown.isReported) return;
     const advice = intended === undefined ? `valid keys: ${names.join(', ')}` : `did you mean "${intended}"?`;
     if (isRefused) throw invalidArgument(`${field}: the key ${JSON.stringify(key)} is not supported here; ${advice}`);
@@ -68,4 +75,11 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
       if (Object.hasOwn(given, key)) report(given, key, field);
     }
   };
+}
+
+/** Drops the keys that have already taken effect through `applied`, so that one object can serve two calls. */
+export function withoutApplied(options: unknown, applied: object, keys: readonly string[]): unknown {
+  const isApplied = ([key, value]: [string, unknown]): boolean => keys.includes(key) && Reflect.get(applied, key) === value;
+  const entries = Object.entries(options ?? {});
+  return entries.some(isApplied) ? Object.fromEntries(entries.filter((entry) => !isApplied(entry))) : options;
 }

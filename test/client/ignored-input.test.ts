@@ -55,6 +55,18 @@ test('a harmless key causes one warning, and the keys of a read event none', (co
   assert.match(String(warnings), /"remark" is ignored/);
 });
 
+test('one object can configure a group and its worker, and unused features can be switched off', async (context) => {
+  const warnings = captureWarnings(context);
+  const client = new FlotillaClient({ tls: false } as never);
+  await client.close();
+  const options = { glob: '/a', maxDeliveries: 3, concurrency: 2 };
+  const group = client.group('g', options);
+  await assert.rejects(group.run(String, options), { code: 'CANCELLED' });
+  const other = { ...options, glob: '/b' };
+  await assert.rejects(group.run(String, other), { code: 'INVALID_ARGUMENT' });
+  assert.match(String(warnings), /"tls" is ignored.*"concurrency" is ignored/);
+});
+
 test('a value that its encoding would lose is refused with its path', () => {
   class Money {
     readonly #cents = 1;

@@ -5,7 +5,7 @@ import { checkText } from '../arguments.js';
 import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../option-check.js';
+import { optionsCheck, withoutApplied } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
@@ -14,7 +14,7 @@ import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import {
   checkGroupChanges,
-  checkGroupOptions,
+  checkGroupOptions, GROUP_OPTION_KEYS,
   type GroupOptions,
   type GroupStart,
   settingsOf,
@@ -163,7 +163,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
-    checkRunOptions(options);
+    checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     const { concurrency = CONCURRENCY, signal, stopTimeoutMs, onFailure = warnOnce(this.name) } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
@@ -178,7 +178,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * for await (const { event } of client.group('billing').deliveries()) await charge(event.json());
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
-    checkLoopOptions(options);
+    checkLoopOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     return deliveryLoop((worker) => this.work(worker), options);
   }
 
