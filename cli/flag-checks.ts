@@ -1,8 +1,8 @@
-import { flagOnlyOptions } from './io/flag-only.js';
 import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
 import { similarName } from './command-word.js';
 import { FILTER_OPTIONS } from './io/filter-options.js';
+import { flagOnlyOptions } from './io/flag-only.js';
 import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
 import { isAlias } from './vocabulary.js';
@@ -10,7 +10,8 @@ import { isAlias } from './vocabulary.js';
 // Scripts override an option by repeating it. That is refused only if the earlier value could have selected or
 // protected data, or stated a condition or a permission.
 const CONNECTION = /^(?:host|port|context|ca|api-key|token|cluster-key|user|(?:new-)?password|secret)$/;
-const TUNING = /^(?:format|output|order|replicas|backoff.*|.*timeout|max-(?:deliveries|in-flight.*|per-minute|redirects))$/;
+const TUNING =
+  /^(?:format|output|order|replicas|backoff.*|.*timeout|max-(?:deliveries|in-flight.*|per-minute|redirects))$/;
 const INSPECTING = /^(?:get|trace|namespaces|inspect|sim)$| (?:list|show|status|attempts)$/;
 const READING = /^(?:consume|export|dump)$/;
 const RANGE = /^(?:limit|last|since|until|start.*|end-.*)$/;
@@ -83,7 +84,8 @@ function checkNewFilter(settings: Settings): void {
 
 function warnIfIgnored(command: Command, option: string, name: string): void {
   const variable = variableName(option);
-  if (process.env[variable] && !new Settings(command).isFlagGiven(option)) warn(`${variable} does not apply to "flotilla ${name}"; use --${option}`);
+  if (process.env[variable] && !new Settings(command).isFlagGiven(option))
+    warn(`${variable} does not apply to "flotilla ${name}"; use --${option}`);
 }
 
 const variablesOf = (command: Command): string[] => [

@@ -1,9 +1,8 @@
-import { pageOf } from '../../src/base/index.js';
-import { addPageOptions } from '../io/options.js';
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
+import { pageOf } from '../../src/base/index.js';
 import { type Contexts, loadContexts } from '../../src/node/config/index.js';
-import { Settings } from '../io/options.js';
+import { addPageOptions, Settings } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { contextFilePath, listed, readContexts } from './context-file.js';
 

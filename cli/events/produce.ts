@@ -209,7 +209,9 @@ class ProduceRun {
       note(`${length} of them are dead letters; for the reasons, run: flotilla consume --json -n '/$dead/**'`);
     const ids = receipt?.ids() ?? [];
     const jsonOf = ({ namespace }: EventInput, at: number): string =>
-      JSON.stringify(receipt === undefined ? { durable: false, namespace } : { id: ids[at], namespace, replicas: receipt.replicas });
+      JSON.stringify(
+        receipt === undefined ? { durable: false, namespace } : { id: ids[at], namespace, replicas: receipt.replicas },
+      );
     const lines = this.job.json ? events.map(jsonOf) : ids;
     if (lines.length > 0) await this.output.write(`${lines.join('\n')}\n`);
     await this.output.flush();

@@ -1,4 +1,3 @@
-import { flagOnlyOptions } from './flag-only.js';
 import { Command, Option } from 'commander';
 import {
   COUNT_UNITS,
@@ -19,6 +18,7 @@ import type { Context, ContextOption } from '../../src/node/config/index.js';
 import type { StoppedNodeAddress } from '../../src/offline/index.js';
 import { contextOf } from '../cluster/context-file.js';
 import { endWithNpm } from '../server/stop-requests.js';
+import { flagOnlyOptions } from './flag-only.js';
 import { EXIT, warn } from './output.js';
 import { readTextFile } from './text-file.js';
 

@@ -46,7 +46,9 @@ export function namesGroups({ groups }: Pick<Permission, 'groups'>): boolean {
 }
 
 /** Reads a permission that another process sent. A newer release may have further actions, which are dropped. */
-export function knownPermission(sent: Omit<Permission, 'actions'> & { readonly actions: readonly string[] }): Permission {
+export function knownPermission(
+  sent: Omit<Permission, 'actions'> & { readonly actions: readonly string[] },
+): Permission {
   const { streams, namespaces, groups = [] } = sent;
   const actions = ACTIONS.filter((action) => sent.actions.includes(action));
   return groups.length === 0 ? { actions, streams, namespaces } : { actions, streams, namespaces, groups };

@@ -232,7 +232,12 @@ export class FlotillaError extends Error {
   constructor(
     code: ErrorCode,
     message: string,
-    options: { cause?: unknown; leader?: string | undefined; retryAfterMs?: number | undefined; hadNoEffect?: boolean } = {},
+    options: {
+      cause?: unknown;
+      leader?: string | undefined;
+      retryAfterMs?: number | undefined;
+      hadNoEffect?: boolean;
+    } = {},
   ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;

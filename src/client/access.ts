@@ -1,12 +1,12 @@
-import { listPage, type PageOptions } from './list-page.js';
 import type { Action, Permission, Role } from '../base/index.js';
+import { checkRange, FlotillaError, invalidArgument, knownPermission, LIMITS, namesGroups } from '../base/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
-import { knownPermission, namesGroups, checkRange, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 
 const ACCESS = proto.AccessServiceDefinition;
@@ -247,7 +247,13 @@ export class Access {
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // It is not given up when it is overdue, as a read is: a busy node takes seconds for a password.
-    const answer = await askInTurn(this.context, ACCESS, 'createToken', request, repeatable({ signal: options.signal }));
+    const answer = await askInTurn(
+      this.context,
+      ACCESS,
+      'createToken',
+      request,
+      repeatable({ signal: options.signal }),
+    );
     await requireGroupsKept(request, answer);
     return { token: answer.token, expiresMs: answer.expiresMs };
   }
@@ -263,14 +269,20 @@ function featureOf({ permissions }: WithPermissions): string | undefined {
  * Withholds a credential whose groups an old node has ignored. Checking the node's version first is not enough: a login
  * has no credentials to ask with, and a load balancer can send the two requests to different nodes.
  */
-async function requireGroupsKept(request: WithPermissions, created: WithPermissions | undefined, undo?: () => Promise<void>): Promise<void> {
+async function requireGroupsKept(
+  request: WithPermissions,
+  created: WithPermissions | undefined,
+  undo?: () => Promise<void>,
+): Promise<void> {
   const feature = featureOf(request);
   if (feature === undefined || created?.permissions.some(namesGroups) === true) return;
   const problem = `the node does not support ${feature}; upgrade to 0.2.0 or later`;
   try {
     await undo?.();
   } catch (cause) {
-    throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, and delete the unlimited account that it created`, { cause });
+    throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, and delete the unlimited account that it created`, {
+      cause,
+    });
   }
   throw new FlotillaError('UPGRADE_NEEDED', problem);
 }
@@ -290,7 +302,8 @@ function checked(permissions: readonly Grant[]): proto.Permission[] {
     if (typeof permission !== 'object' || permission === null) throw invalidArgument(`${field}: is not an object`);
     checkGrant(permission, field);
     const { actions, streams = [], namespaces = [], groups = [] } = permission as Grant;
-    for (const [name, texts] of Object.entries({ actions, streams, namespaces, groups })) checkTexts(texts, `${field}.${name}`);
+    for (const [name, texts] of Object.entries({ actions, streams, namespaces, groups }))
+      checkTexts(texts, `${field}.${name}`);
     return { actions: [...actions], streams: [...streams], namespaces: [...namespaces], groups: [...groups] };
   });
 }

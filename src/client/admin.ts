@@ -1,4 +1,3 @@
-import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
 import { encodePayload, invalidPayload, proto } from '../wire/index.js';
@@ -6,6 +5,7 @@ import { checkOptions, checkText } from './arguments.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 
 const STREAM = proto.StreamServiceDefinition;

@@ -1,5 +1,4 @@
 import type { Finding } from '../base/index.js';
-import type { PageOptions } from './list-page.js';
 import { proto } from '../wire/index.js';
 import {
   createStream,
@@ -18,6 +17,7 @@ import type { LearnedMembers } from './connection/learned-members.js';
 import { readInTurn } from './connection/read-in-turn.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { type DiagnoseOptions, diagnose } from './diagnostics.js';
+import type { PageOptions } from './list-page.js';
 import {
   type BalanceOptions,
   balanceStreams,

@@ -1,12 +1,18 @@
-import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import { proto } from '../wire/index.js';
 import { askInTurn } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
-import { FILTER_KINDS, type FilterInfo, type FilterOptions, filterInfoFrom, storedFilterOf } from './read/filter-options.js';
+import {
+  FILTER_KINDS,
+  type FilterInfo,
+  type FilterOptions,
+  filterInfoFrom,
+  storedFilterOf,
+} from './read/filter-options.js';
 
 const CHANNEL = proto.ChannelServiceDefinition;
 

@@ -1,4 +1,3 @@
-import { listPage, type PageOptions } from './list-page.js';
 import { setMaxListeners } from 'node:events';
 import { proto } from '../wire/index.js';
 import { Access } from './access.js';
@@ -17,6 +16,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
 import type { GroupOptions } from './groups/group-options.js';
+import { listPage, type PageOptions } from './list-page.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
 import { Producer } from './produce/producer.js';

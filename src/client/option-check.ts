@@ -79,7 +79,8 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
 
 /** Drops the keys that have already taken effect through `applied`, so that one object can serve two calls. */
 export function withoutApplied(options: unknown, applied: object, keys: readonly string[]): unknown {
-  const isApplied = ([key, value]: [string, unknown]): boolean => keys.includes(key) && Reflect.get(applied, key) === value;
+  const isApplied = ([key, value]: [string, unknown]): boolean =>
+    keys.includes(key) && Reflect.get(applied, key) === value;
   const entries = Object.entries(options ?? {});
   return entries.some(isApplied) ? Object.fromEntries(entries.filter((entry) => !isApplied(entry))) : options;
 }

@@ -1,4 +1,3 @@
-import { listPage, type PageOptions } from './list-page.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
@@ -15,6 +14,7 @@ import {
   startOf,
 } from './groups/group-options.js';
 import { durationOf, wholeNumberOf } from './groups/numbers.js';
+import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
 

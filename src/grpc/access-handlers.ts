@@ -1,5 +1,4 @@
-import { pageOf } from '../base/index.js';
-import { formatRateLimit } from '../base/index.js';
+import { formatRateLimit, pageOf } from '../base/index.js';
 import type { ApiKey, User } from '../machine/cluster/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { AccessUseCases, TokenUseCases } from '../service/index.js';
@@ -44,7 +43,9 @@ export function accessHandlers(
       return {};
     },
     createToken: async (request, { caller, peer }) => ({
-...(await tokens.createToken(caller, request, addressOf(peer))), permissions: request.permissions }),
+      ...(await tokens.createToken(caller, request, addressOf(peer))),
+      permissions: request.permissions,
+    }),
   };
 }
 

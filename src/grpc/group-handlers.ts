@@ -1,5 +1,4 @@
-import { pageOf } from '../base/index.js';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument, pageOf } from '../base/index.js';
 import { formatEventId, parseEventId } from '../event/index.js';
 import { GROUP_ORDERS } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';

@@ -1,5 +1,4 @@
-import { pageOf } from '../base/index.js';
-import { invalidArgument, LIMITS } from '../base/index.js';
+import { invalidArgument, LIMITS, pageOf } from '../base/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';

@@ -1,5 +1,4 @@
-import { pageOf } from '../base/index.js';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument, pageOf } from '../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';

@@ -71,7 +71,8 @@ export class QuarantinedReplicas {
   /** Throws DATA_LOSS if the quarantined replica was the stream's only one. */
   requireOtherCopy(entry: CatalogueEntry): void {
     const note = this.quarantine.notes.get(entry.group);
-    if (note !== undefined && this.isOnlyCopy(entry)) throw new FlotillaError('DATA_LOSS', this.lossOf(entry, note), { hadNoEffect: true });
+    if (note !== undefined && this.isOnlyCopy(entry))
+      throw new FlotillaError('DATA_LOSS', this.lossOf(entry, note), { hadNoEffect: true });
   }
 
   private isOnlyCopy(entry: CatalogueEntry): boolean {

@@ -1,5 +1,12 @@
 import { type ActorId, assert, FlotillaError, LIMITS, type LogIndex, logIndex, type Seat } from '../base/index.js';
-import { type ChangeRefusal, type Configuration, isJoint, type MemberChange, majorityOf, type TermStart } from '../raft/index.js';
+import {
+  type ChangeRefusal,
+  type Configuration,
+  isJoint,
+  type MemberChange,
+  majorityOf,
+  type TermStart,
+} from '../raft/index.js';
 import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './requests/proposals.js';

@@ -120,7 +120,8 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
     return new FlotillaError(told, details, {
       cause: failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
       leader: textOf(metadata, LEADER_TRAILER),
-      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined, hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
+      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined,
+      hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
     });
   if (!mayHaveBeenSent(failed))
     return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${whyUnconnected(details)}`, {

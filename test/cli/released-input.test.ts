@@ -14,7 +14,10 @@ async function parse(context: TestContext, name: string, args: string) {
   addFlagChecks(command.exitOverride(), name, async () => []);
   const { mock } = context.mock.method(process.stderr, 'write', () => true);
   const words = args.split(' ').filter(Boolean);
-  await command.action(() => undefined).parseAsync(words, { from: 'user' }).finally(() => mock.restore());
+  await command
+    .action(() => undefined)
+    .parseAsync(words, { from: 'user' })
+    .finally(() => mock.restore());
   return { settings: new Settings(command), stderr: mock.calls.map((call) => call.arguments[0]).join('') };
 }
 

@@ -7,7 +7,15 @@ import { failureToProto } from '../../src/wire/index.js';
 import { startFixture } from '../rpc/rpc-fixture.js';
 
 const EVENT = { namespace: '/a' };
-const ENTRY = { firstId: '1.1', lastId: '', deadLetters: [], term: 1, logIndex: 2, replicas: 0, incarnation: '7'.repeat(32) };
+const ENTRY = {
+  firstId: '1.1',
+  lastId: '',
+  deadLetters: [],
+  term: 1,
+  logIndex: 2,
+  replicas: 0,
+  incarnation: '7'.repeat(32),
+};
 
 /** Connects to a server that reports an unknown outcome for the first batch and acknowledges the rest. */
 async function connect(context: TestContext, options: ClientOptions) {

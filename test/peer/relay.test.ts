@@ -7,7 +7,7 @@ import { pair, until } from './peer-fixture.js';
 const CALL: RelayedCall = {
   name: 'open',
   principal: 'ann',
-  permissions: [{ actions: ['append'], streams: [], namespaces: [] }],
+  permissions: [{ actions: ['append'], streams: [], namespaces: [], groups: [] }],
   request: { stream: '', metadata: new Map([['key', 'value']]), data: Buffer.from([1, 2, 3]), none: undefined },
 };
 

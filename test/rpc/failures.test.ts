@@ -66,7 +66,16 @@ test('a crash of the handler is INTERNAL, without details, and is reported', asy
 test("a response that can't be encoded leaves the outcome unknown, and is reported", async (context) => {
   const { client, internalErrors } = await startFixture(context, {
     append: async () => ({
-      receipt: { firstId: '', lastId: '', count: -1, term: 0, logIndex: 0, replicas: 0, incarnation: '', deadLetters: [] },
+      receipt: {
+        firstId: '',
+        lastId: '',
+        count: -1,
+        term: 0,
+        logIndex: 0,
+        replicas: 0,
+        incarnation: '',
+        deadLetters: [],
+      },
     }),
   });
   await assert.rejects(client.unary('append', appendRequest('')), { code: 'OUTCOME_UNKNOWN' });

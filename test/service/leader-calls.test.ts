@@ -127,7 +127,7 @@ test('the leader asks once more whether the caller may do it, and hears who it i
   // A node that lets through what it should not.
   nodes.carry = (call) => ({
     ...call,
-    permissions: [{ actions: ['read', 'fly'], streams: [], namespaces: [] }],
+    permissions: [{ actions: ['read', 'fly'], streams: [], namespaces: [], groups: [] }],
     principal: 'reader',
   });
   const outcome = await nodes.outcome(nodes.at(2).open(CALLER, TILL));

@@ -26,7 +26,12 @@ export function PermissionFields(): VNode {
         <TextArea label="Streams" name="streams" placeholder="All streams" hint="One per line." />
         <TextArea label="Namespace globs" name="namespaces" placeholder="All namespaces" hint="One per line." />
       </div>
-      <TextArea label="Consumer groups" name="groups" placeholder="No restriction" hint="One per line. Reading, consuming and managing then apply only to these groups." />
+      <TextArea
+        label="Consumer groups"
+        name="groups"
+        placeholder="No restriction"
+        hint="One per line. Reading, consuming and managing then apply only to these groups."
+      />
       <TextField
         label="Rate limits"
         name="rateLimits"
@@ -42,7 +47,14 @@ export function accountOf(values: Values): Omit<Account, 'created'> {
   if (actions.length === 0) throw new Error('Select at least one action.');
   return {
     name: values.text('name'),
-    permissions: [{ actions, streams: values.lines('streams'), namespaces: values.lines('namespaces'), groups: values.lines('groups') }],
+    permissions: [
+      {
+        actions,
+        streams: values.lines('streams'),
+        namespaces: values.lines('namespaces'),
+        groups: values.lines('groups'),
+      },
+    ],
     rateLimits: values.optional('rateLimits')?.split(/\s+/) ?? [],
   };
 }

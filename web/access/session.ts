@@ -16,7 +16,8 @@ export interface Rights {
 
 export function useRights(): Rights {
   const { permissions } = useContext(Session);
-  const granted = (action: Action) => permissions.filter(({ actions, groups }) => actions.includes(action) && (action === 'append' || !groups));
+  const granted = (action: Action) =>
+    permissions.filter(({ actions, groups }) => actions.includes(action) && (action === 'append' || !groups));
   const covers = (names: readonly string[], wanted?: string): boolean =>
     names.length === 0 || names.some((name) => name.toLowerCase() === wanted?.toLowerCase());
   return {
@@ -24,6 +25,11 @@ export function useRights(): Rights {
       granted(action).some(({ streams, namespaces }) => namespaces.length === 0 && covers(streams, stream)),
     some: (action, stream) => granted(action).some(({ streams }) => stream === undefined || covers(streams, stream)),
     group: (action, stream, name) =>
-      permissions.some(({ actions, streams, groups = [] }) => actions.includes(action) && (stream === undefined || covers(streams, stream)) && (name === undefined || covers(groups, name))),
+      permissions.some(
+        ({ actions, streams, groups = [] }) =>
+          actions.includes(action) &&
+          (stream === undefined || covers(streams, stream)) &&
+          (name === undefined || covers(groups, name)),
+      ),
   };
 }

@@ -14,7 +14,8 @@ import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import {
   checkGroupChanges,
-  checkGroupOptions, GROUP_OPTION_KEYS,
+  checkGroupOptions,
+  GROUP_OPTION_KEYS,
   type GroupOptions,
   type GroupStart,
   settingsOf,

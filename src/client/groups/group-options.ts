@@ -55,7 +55,10 @@ export const PROGRESS_KEYS = [
   ...'backlog backlogAgeMs backlogComplete backlogCountedThrough'.split(' '),
 ];
 
-export const checkGroupOptions = optionsCheck<GroupOptions>({ ...SETTINGS, start: 'any' }, { echoed: PROGRESS_KEYS, shared: ['concurrency', 'prefetch'] });
+export const checkGroupOptions = optionsCheck<GroupOptions>(
+  { ...SETTINGS, start: 'any' },
+  { echoed: PROGRESS_KEYS, shared: ['concurrency', 'prefetch'] },
+);
 
 export const GROUP_OPTION_KEYS = [...Object.keys(SETTINGS), 'start'];
 

@@ -1,7 +1,7 @@
-import { warnOnce } from '../warnings.js';
 import { checkFilterToStore, compileFilter, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
+import { warnOnce } from '../warnings.js';
 
 /** Selects the events that satisfy all given options. */
 export interface FilterOptions {

@@ -47,7 +47,10 @@ export const APPENDED: Schema = {
   anyOf: [
     object(
       { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
-      { deadLetters: listOf(count('zero-based position in the batch')), replicas: count('number of replicas that had fsynced the batch when it was committed') },
+      {
+        deadLetters: listOf(count('zero-based position in the batch')),
+        replicas: count('number of replicas that had fsynced the batch when it was committed'),
+      },
     ),
     object({ nodes: count('number of nodes with a subscriber for the non-durable events') }),
   ],
@@ -164,11 +167,14 @@ export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
 
 // Access and the cluster
 
-export const PERMISSION = object({
-  actions: listOf({ type: 'string', enum: ACTIONS }),
-  streams: TEXTS,
-  namespaces: TEXTS,
-}, { groups: TEXTS });
+export const PERMISSION = object(
+  {
+    actions: listOf({ type: 'string', enum: ACTIONS }),
+    streams: TEXTS,
+    namespaces: TEXTS,
+  },
+  { groups: TEXTS },
+);
 const ACCOUNT_KEYS = { name: TEXT, permissions: listOf(PERMISSION), rateLimits: TEXTS, created: TIME };
 
 export const ACCOUNT = object(ACCOUNT_KEYS);

@@ -5,7 +5,7 @@ import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/answer-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute, json, type Route } from './route.js';
-import { nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const NAMES = { type: 'array', items: { type: 'string' } } as const;
 

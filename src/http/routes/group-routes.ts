@@ -10,7 +10,7 @@ import * as answers from '../openapi/answer-schemas.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
-import { listAnswer, nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
+import { linkedPage, listAnswer, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1 } as const;

@@ -7,7 +7,7 @@ import * as answers from '../openapi/answer-schemas.js';
 import type { Schema } from '../openapi/schema.js';
 import { FILTER, named, START, startOf } from './group-routes.js';
 import { apiRoute, json, type Route } from './route.js';
-import { nextPath, PAGE_QUERY, linkedPage } from './stream-routes.js';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const COUNT = { type: 'integer', minimum: 1 } as const;
 

@@ -1,15 +1,17 @@
 import { randomBytes } from 'node:crypto';
 import {
   ACTIONS_AND_ROLES,
-  type Action, GROUP_ACTIONS, namesGroups,
+  type Action,
   actionsIn,
   type Caller,
   checkRange,
   FlotillaError,
   findWord,
+  GROUP_ACTIONS,
   invalidArgument,
   LIMITS,
   messageOf,
+  namesGroups,
   type Permission,
   parseRateLimits,
   type RateLimit,
@@ -26,11 +28,11 @@ import {
   type User,
 } from '../../machine/cluster/index.js';
 import { VERSION_4 } from '../../machine/index.js';
-import type { VersionView } from '../routing/version-gate.js';
 import type { Passwords } from '../../security/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
 import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
+import type { VersionView } from '../routing/version-gate.js';
 import { hashOf } from './authenticate.js';
 import { authorize, requireCaller } from './authorize.js';
 import type { LogIn } from './log-in.js';

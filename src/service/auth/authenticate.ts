@@ -1,5 +1,12 @@
 import { createHash } from 'node:crypto';
-import { knownPermission, type Account, type Caller, FlotillaError, type Permission, unrestricted } from '../../base/index.js';
+import {
+  type Account,
+  type Caller,
+  FlotillaError,
+  knownPermission,
+  type Permission,
+  unrestricted,
+} from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import type { TokenKeys } from '../../security/index.js';
 

@@ -88,7 +88,8 @@ export function requireCaller(caller: Caller): void {
 /** Throws PERMISSION_DENIED, which names `field`, where a permission shows not to be part of what the caller may do. */
 export function requireCovered({ principal, permissions }: Caller, asked: Permission, field: string): void {
   const { actions, streams, namespaces, groups = [] } = asked;
-  const eachOrAll = (names: readonly string[]): readonly (string | undefined)[] => (names.length === 0 ? [undefined] : names);
+  const eachOrAll = (names: readonly string[]): readonly (string | undefined)[] =>
+    names.length === 0 ? [undefined] : names;
   for (const action of actions)
     for (const stream of eachOrAll(streams)) {
       const granted = permissions

@@ -1,6 +1,6 @@
-import type { VersionView } from '../routing/version-gate.js';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
 import type { TokenKeys } from '../../security/index.js';
+import type { VersionView } from '../routing/version-gate.js';
 import { checkPermissions, requireEnforceable, type UncheckedPermission } from './access.js';
 import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
 import { requireCaller, requireCovered } from './authorize.js';
@@ -37,7 +37,7 @@ export class TokenUseCases {
   private readonly view: VersionView;
 
   constructor(options: TokenOptions, view: VersionView) {
- this.view = view;
+    this.view = view;
     this.options = options;
   }
 

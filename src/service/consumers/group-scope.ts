@@ -4,7 +4,7 @@ import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { isCoveredBy, isPermitted, namespacesFor, uncounted, type Scope } from '../auth/authorize.js';
+import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
 import { groupOf } from './group-info.js';
 
 export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: Scope | undefined): boolean {

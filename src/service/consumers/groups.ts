@@ -109,7 +109,12 @@ export class GroupUseCases {
     this.options = options;
     this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
     this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
-    const listOnLeader = leader.define<Pick<GroupName, 'stream'>, GroupInfo[]>({ name: 'groups.list', ...LOOKING, groupOf: () => ANY_GROUP, run: onConfirmedLeader(list) });
+    const listOnLeader = leader.define<Pick<GroupName, 'stream'>, GroupInfo[]>({
+      name: 'groups.list',
+      ...LOOKING,
+      groupOf: () => ANY_GROUP,
+      run: onConfirmedLeader(list),
+    });
     this.list = async (caller, request, signal) =>
       (await listOnLeader(caller, request, signal)).filter((group) => isListedFor(caller, request.stream, group));
     this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
@@ -122,7 +127,7 @@ export class GroupUseCases {
     this.resume = pausing('groups.resume', false);
     this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
     this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
-    const settleOnLeader = leader.define({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
+    const settleOnLeader = leader.define<SettleRequest, readonly number[] | undefined>({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
     this.settle = async (caller, request, signal) => {
       const expired = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
       if (expired !== undefined) throw new ExpiredDeliveries(expired);

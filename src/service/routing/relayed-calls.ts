@@ -1,4 +1,4 @@
-import { knownPermission, type ActorId, assert, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { type ActorId, assert, type Caller, FlotillaError, knownPermission, LIMITS } from '../../base/index.js';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
 import { permissionToProto } from '../../wire/index.js';
 

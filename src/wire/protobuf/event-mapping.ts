@@ -100,7 +100,13 @@ interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadL
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
   const { firstId, lastId, deadLetters, replicas = 0 } = receipt;
-  return { ...receipt, firstId: formatEventId(firstId), lastId: formatEventId(lastId), deadLetters: [...deadLetters], replicas };
+  return {
+    ...receipt,
+    firstId: formatEventId(firstId),
+    lastId: formatEventId(lastId),
+    deadLetters: [...deadLetters],
+    replicas,
+  };
 }
 
 /** A stamp on its way to another node; absent for a batch that has none. */

@@ -17,6 +17,7 @@ export function failureFromProto({ code, message, leader, retryAfterMs, hadNoEff
   const known = isErrorCode(code) ? code : 'OUTCOME_UNKNOWN';
   return new FlotillaError(known, message, {
     leader: leader || undefined,
-    retryAfterMs: retryAfterMs || undefined, hadNoEffect,
+    retryAfterMs: retryAfterMs || undefined,
+    hadNoEffect,
   });
 }

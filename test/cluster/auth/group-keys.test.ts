@@ -45,7 +45,8 @@ describe('a permission that names consumer groups', () => {
   after(() => cluster.close());
 
   it('lets a worker create its group, consume and respond', async () => {
-    const run = (line: string) => cluster.command(cluster.node(1), [...line.split(' '), '--cluster-key', cluster.key.path]);
+    const run = (line: string) =>
+      cluster.command(cluster.node(1), [...line.split(' '), '--cluster-key', cluster.key.path]);
     const { stdout } = await run('key create worker --allow consume,append --on jobs --group Mail,post');
     assert.match((await run('key show worker')).stdout, /on jobs in groups Mail, post/);
     const deliveries = (await clientWith(stdout.trim())).group('mail').deliveries();
@@ -89,7 +90,10 @@ describe('a permission that names consumer groups', () => {
     await clientWith(created.secret);
     for (const actor of [1, 2]) {
       const ask = (path: string, body?: object) => http(actor, created.secret, `streams/jobs/groups${path}`, body);
-      const statuses = async (path: string, body?: object) => [(await ask(`/billing${path}`, body)).status, (await ask(`/other${path}`, body)).status];
+      const statuses = async (path: string, body?: object) => [
+        (await ask(`/billing${path}`, body)).status,
+        (await ask(`/other${path}`, body)).status,
+      ];
       assert.deepEqual(namesOf(JSON.parse((await ask('')).text).groups), ['billing']);
       for (const path of ['', '/parked']) assert.deepEqual(await statuses(path), [200, 404], path);
       for (const path of ['/pull', '/parked/replay']) assert.deepEqual(await statuses(path, {}), [200, 403], path);

@@ -20,7 +20,10 @@ test(
     assert.equal(receipt.replicas, undefined);
 
     for (const name of ['c', 'a', 'b']) await client.channel(name).create({ where });
-    assert.deepEqual((await client.channels({ limit: 1, after: 'a' })).map(({ name }) => name), ['b']);
+    assert.deepEqual(
+      (await client.channels({ limit: 1, after: 'a' })).map(({ name }) => name),
+      ['b'],
+    );
 
     const { secret } = await client.access.createKey('admin', [{ actions: ['admin'] }]);
     await client.access.createUser('ann', password, [{ actions: ['consumer'] }]);

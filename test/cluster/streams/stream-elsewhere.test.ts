@@ -102,7 +102,10 @@ test(
       listed.push(...page.namespaces.map(({ namespace, count }) => [namespace, count]));
     assert.deepEqual(listed, [['/orders/1', 4]]);
     await channels.unary('createChannel', { stream: STREAM, name: 'all', filter: undefined });
-    assert.equal((await channels.unary('listChannels', { stream: STREAM, limit: 0, after: '' })).channels[0]?.name, 'all');
+    assert.equal(
+      (await channels.unary('listChannels', { stream: STREAM, limit: 0, after: '' })).channels[0]?.name,
+      'all',
+    );
     assert.equal((await readThrough(events, { stream: STREAM, channel: 'all' })).length, 4);
     let records = 0;
     for await (const { content } of backups.serverStream('readLog', message(proto.ReadLogRequest, { stream: STREAM })))

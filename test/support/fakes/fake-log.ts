@@ -76,7 +76,8 @@ export class FakeLog {
       count: packed.count,
       deadLetters: [],
       term: 1,
-      logIndex: this.batches.length, replicas: 0,
+      logIndex: this.batches.length,
+      replicas: 0,
       incarnation: this.incarnation,
     };
   }

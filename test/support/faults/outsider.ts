@@ -215,7 +215,7 @@ async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandsh
   const relay = peer.duplex('relay', { metadata: handshake.metadata, timeoutMs: CALL_MS });
   relay.onHeaders((header) => {
     prove(handshake, header);
-    const permissions = [{ actions: [...ACTIONS], streams: [], namespaces: [] }];
+    const permissions = [{ actions: [...ACTIONS], streams: [], namespaces: [], groups: [] }];
     const call = { name: 'events.read', principal: 'root', permissions, request: encodePlainData({ stream: '' }) };
     void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
   });

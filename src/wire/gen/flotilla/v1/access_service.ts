@@ -11,6 +11,7 @@ export interface Permission {
   actions: string[];
   streams: string[];
   namespaces: string[];
+  groups: string[];
 }
 
 export interface ApiKey {
@@ -32,10 +33,13 @@ export interface CreateApiKeyResponse {
 }
 
 export interface ListApiKeysRequest {
+  limit: number;
+  after: string;
 }
 
 export interface ListApiKeysResponse {
   apiKeys: ApiKey[];
+  next: string;
 }
 
 export interface GetApiKeyRequest {
@@ -81,10 +85,13 @@ export interface CreateUserResponse {
 }
 
 export interface ListUsersRequest {
+  limit: number;
+  after: string;
 }
 
 export interface ListUsersResponse {
   users: User[];
+  next: string;
 }
 
 export interface GetUserRequest {
@@ -129,10 +136,11 @@ export interface CreateTokenRequest {
 export interface CreateTokenResponse {
   token: string;
   expiresMs: number;
+  permissions: Permission[];
 }
 
 function createBasePermission(): Permission {
-  return { actions: [], streams: [], namespaces: [] };
+  return { actions: [], streams: [], namespaces: [], groups: [] };
 }
 
 export const Permission: MessageFns<Permission> = {
@@ -145,6 +153,9 @@ export const Permission: MessageFns<Permission> = {
     }
     for (const v of message.namespaces) {
       writer.uint32(26).string(v!);
+    }
+    for (const v of message.groups) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -184,6 +195,14 @@ export const Permission: MessageFns<Permission> = {
             }
 
             message.namespaces.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.groups.push(reader.string());
             continue;
           }
         }
@@ -404,11 +423,17 @@ export const CreateApiKeyResponse: MessageFns<CreateApiKeyResponse> = {
 };
 
 function createBaseListApiKeysRequest(): ListApiKeysRequest {
-  return {};
+  return { limit: 0, after: "" };
 }
 
 export const ListApiKeysRequest: MessageFns<ListApiKeysRequest> = {
-  encode(_: ListApiKeysRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ListApiKeysRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limit !== 0) {
+      writer.uint32(8).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(18).string(message.after);
+    }
     return writer;
   },
 
@@ -425,6 +450,22 @@ export const ListApiKeysRequest: MessageFns<ListApiKeysRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -439,13 +480,16 @@ export const ListApiKeysRequest: MessageFns<ListApiKeysRequest> = {
 };
 
 function createBaseListApiKeysResponse(): ListApiKeysResponse {
-  return { apiKeys: [] };
+  return { apiKeys: [], next: "" };
 }
 
 export const ListApiKeysResponse: MessageFns<ListApiKeysResponse> = {
   encode(message: ListApiKeysResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.apiKeys) {
       ApiKey.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -469,6 +513,14 @@ export const ListApiKeysResponse: MessageFns<ListApiKeysResponse> = {
             }
 
             message.apiKeys.push(ApiKey.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }
@@ -965,11 +1017,17 @@ export const CreateUserResponse: MessageFns<CreateUserResponse> = {
 };
 
 function createBaseListUsersRequest(): ListUsersRequest {
-  return {};
+  return { limit: 0, after: "" };
 }
 
 export const ListUsersRequest: MessageFns<ListUsersRequest> = {
-  encode(_: ListUsersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ListUsersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limit !== 0) {
+      writer.uint32(8).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(18).string(message.after);
+    }
     return writer;
   },
 
@@ -986,6 +1044,22 @@ export const ListUsersRequest: MessageFns<ListUsersRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1000,13 +1074,16 @@ export const ListUsersRequest: MessageFns<ListUsersRequest> = {
 };
 
 function createBaseListUsersResponse(): ListUsersResponse {
-  return { users: [] };
+  return { users: [], next: "" };
 }
 
 export const ListUsersResponse: MessageFns<ListUsersResponse> = {
   encode(message: ListUsersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.users) {
       User.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -1030,6 +1107,14 @@ export const ListUsersResponse: MessageFns<ListUsersResponse> = {
             }
 
             message.users.push(User.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }
@@ -1493,7 +1578,7 @@ export const CreateTokenRequest: MessageFns<CreateTokenRequest> = {
 };
 
 function createBaseCreateTokenResponse(): CreateTokenResponse {
-  return { token: "", expiresMs: 0 };
+  return { token: "", expiresMs: 0, permissions: [] };
 }
 
 export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
@@ -1503,6 +1588,9 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
     }
     if (message.expiresMs !== 0) {
       writer.uint32(16).int64(message.expiresMs);
+    }
+    for (const v of message.permissions) {
+      Permission.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1534,6 +1622,14 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
             }
 
             message.expiresMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -34,10 +34,13 @@ export interface GetChannelResponse {
 
 export interface ListChannelsRequest {
   stream: string;
+  limit: number;
+  after: string;
 }
 
 export interface ListChannelsResponse {
   channels: Channel[];
+  next: string;
 }
 
 export interface DeleteChannelRequest {
@@ -323,13 +326,19 @@ export const GetChannelResponse: MessageFns<GetChannelResponse> = {
 };
 
 function createBaseListChannelsRequest(): ListChannelsRequest {
-  return { stream: "" };
+  return { stream: "", limit: 0, after: "" };
 }
 
 export const ListChannelsRequest: MessageFns<ListChannelsRequest> = {
   encode(message: ListChannelsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stream !== "") {
       writer.uint32(10).string(message.stream);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(26).string(message.after);
     }
     return writer;
   },
@@ -355,6 +364,22 @@ export const ListChannelsRequest: MessageFns<ListChannelsRequest> = {
             message.stream = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -369,13 +394,16 @@ export const ListChannelsRequest: MessageFns<ListChannelsRequest> = {
 };
 
 function createBaseListChannelsResponse(): ListChannelsResponse {
-  return { channels: [] };
+  return { channels: [], next: "" };
 }
 
 export const ListChannelsResponse: MessageFns<ListChannelsResponse> = {
   encode(message: ListChannelsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.channels) {
       Channel.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -399,6 +427,14 @@ export const ListChannelsResponse: MessageFns<ListChannelsResponse> = {
             }
 
             message.channels.push(Channel.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }

@@ -70,6 +70,7 @@ export interface Receipt {
   logIndex: number;
   incarnation: string;
   deadLetters: number[];
+  replicas: number;
 }
 
 function createBaseNewEvent(): NewEvent {
@@ -717,7 +718,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
 };
 
 function createBaseReceipt(): Receipt {
-  return { firstId: "", lastId: "", count: 0, term: 0, logIndex: 0, incarnation: "", deadLetters: [] };
+  return { firstId: "", lastId: "", count: 0, term: 0, logIndex: 0, incarnation: "", deadLetters: [], replicas: 0 };
 }
 
 export const Receipt: MessageFns<Receipt> = {
@@ -746,6 +747,9 @@ export const Receipt: MessageFns<Receipt> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(64).uint32(message.replicas);
     }
     return writer;
   },
@@ -828,6 +832,14 @@ export const Receipt: MessageFns<Receipt> = {
             }
 
             break;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.replicas = reader.uint32();
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -70,6 +70,7 @@ export interface Failure {
   message: string;
   leader: string;
   retryAfterMs: number;
+  hadNoEffect: boolean;
 }
 
 export interface LeaderNotice {
@@ -738,7 +739,7 @@ export const ProduceResponse: MessageFns<ProduceResponse> = {
 };
 
 function createBaseFailure(): Failure {
-  return { code: "", message: "", leader: "", retryAfterMs: 0 };
+  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false };
 }
 
 export const Failure: MessageFns<Failure> = {
@@ -754,6 +755,9 @@ export const Failure: MessageFns<Failure> = {
     }
     if (message.retryAfterMs !== 0) {
       writer.uint32(32).uint32(message.retryAfterMs);
+    }
+    if (message.hadNoEffect !== false) {
+      writer.uint32(40).bool(message.hadNoEffect);
     }
     return writer;
   },
@@ -801,6 +805,14 @@ export const Failure: MessageFns<Failure> = {
             }
 
             message.retryAfterMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hadNoEffect = reader.bool();
             continue;
           }
         }

@@ -68,10 +68,13 @@ export interface GetGroupResponse {
 
 export interface ListGroupsRequest {
   stream: string;
+  limit: number;
+  after: string;
 }
 
 export interface ListGroupsResponse {
   groups: Group[];
+  next: string;
 }
 
 export interface ResetGroupRequest {
@@ -810,13 +813,19 @@ export const GetGroupResponse: MessageFns<GetGroupResponse> = {
 };
 
 function createBaseListGroupsRequest(): ListGroupsRequest {
-  return { stream: "" };
+  return { stream: "", limit: 0, after: "" };
 }
 
 export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
   encode(message: ListGroupsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stream !== "") {
       writer.uint32(10).string(message.stream);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(26).string(message.after);
     }
     return writer;
   },
@@ -842,6 +851,22 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
             message.stream = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -856,13 +881,16 @@ export const ListGroupsRequest: MessageFns<ListGroupsRequest> = {
 };
 
 function createBaseListGroupsResponse(): ListGroupsResponse {
-  return { groups: [] };
+  return { groups: [], next: "" };
 }
 
 export const ListGroupsResponse: MessageFns<ListGroupsResponse> = {
   encode(message: ListGroupsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.groups) {
       Group.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -886,6 +914,14 @@ export const ListGroupsResponse: MessageFns<ListGroupsResponse> = {
             }
 
             message.groups.push(Group.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }

@@ -63,10 +63,13 @@ export interface CreateStreamResponse {
 }
 
 export interface ListStreamsRequest {
+  limit: number;
+  after: string;
 }
 
 export interface ListStreamsResponse {
   streams: StreamSummary[];
+  next: string;
 }
 
 export interface StreamSummary {
@@ -665,11 +668,17 @@ export const CreateStreamResponse: MessageFns<CreateStreamResponse> = {
 };
 
 function createBaseListStreamsRequest(): ListStreamsRequest {
-  return {};
+  return { limit: 0, after: "" };
 }
 
 export const ListStreamsRequest: MessageFns<ListStreamsRequest> = {
-  encode(_: ListStreamsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ListStreamsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limit !== 0) {
+      writer.uint32(8).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(18).string(message.after);
+    }
     return writer;
   },
 
@@ -686,6 +695,22 @@ export const ListStreamsRequest: MessageFns<ListStreamsRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -700,13 +725,16 @@ export const ListStreamsRequest: MessageFns<ListStreamsRequest> = {
 };
 
 function createBaseListStreamsResponse(): ListStreamsResponse {
-  return { streams: [] };
+  return { streams: [], next: "" };
 }
 
 export const ListStreamsResponse: MessageFns<ListStreamsResponse> = {
   encode(message: ListStreamsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.streams) {
       StreamSummary.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -730,6 +758,14 @@ export const ListStreamsResponse: MessageFns<ListStreamsResponse> = {
             }
 
             message.streams.push(StreamSummary.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }

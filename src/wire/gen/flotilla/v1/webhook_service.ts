@@ -84,10 +84,13 @@ export interface GetWebhookResponse {
 
 export interface ListWebhooksRequest {
   stream: string;
+  limit: number;
+  after: string;
 }
 
 export interface ListWebhooksResponse {
   webhooks: Webhook[];
+  next: string;
 }
 
 export interface SetWebhookRequest {
@@ -806,13 +809,19 @@ export const GetWebhookResponse: MessageFns<GetWebhookResponse> = {
 };
 
 function createBaseListWebhooksRequest(): ListWebhooksRequest {
-  return { stream: "" };
+  return { stream: "", limit: 0, after: "" };
 }
 
 export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
   encode(message: ListWebhooksRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stream !== "") {
       writer.uint32(10).string(message.stream);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.after !== "") {
+      writer.uint32(26).string(message.after);
     }
     return writer;
   },
@@ -838,6 +847,22 @@ export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
             message.stream = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.after = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -852,13 +877,16 @@ export const ListWebhooksRequest: MessageFns<ListWebhooksRequest> = {
 };
 
 function createBaseListWebhooksResponse(): ListWebhooksResponse {
-  return { webhooks: [] };
+  return { webhooks: [], next: "" };
 }
 
 export const ListWebhooksResponse: MessageFns<ListWebhooksResponse> = {
   encode(message: ListWebhooksResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.webhooks) {
       Webhook.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.next !== "") {
+      writer.uint32(18).string(message.next);
     }
     return writer;
   },
@@ -882,6 +910,14 @@ export const ListWebhooksResponse: MessageFns<ListWebhooksResponse> = {
             }
 
             message.webhooks.push(Webhook.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.next = reader.string();
             continue;
           }
         }
