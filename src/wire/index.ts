@@ -7,6 +7,7 @@ export * from './batch/payload.js';
 export * from './batch/record.js';
 export { packState, unpackState } from './batch/structured-state.js';
 export * from './filter/filter.js';
+export * from './filter/outdated-terms.js';
 export { parseAbsoluteTime, parsePointInTime } from './filter/point-in-time.js';
 export * from './filter/times.js';
 export { portableTerm } from './filter/where-term.js';

@@ -58,11 +58,28 @@ export class Worker<Out, In> {
 
   /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
   async run(): Promise<void> {
+    const { workers, closing } = this.group.context;
+    const ended = new AbortController();
+    // A handler may itself be waiting for `close()`, so by default that waits only briefly. The handler keeps its event.
+    const awaitedByClose =
+      this.options.stopTimeoutMs === undefined
+        ? aborted(closing, ended.signal).then(() => pause(LIMITS.workerCloseMs, [ended.signal]))
+        : aborted(ended.signal);
+    workers?.add(awaitedByClose);
+    try {
+      await this.work();
+    } finally {
+      ended.abort();
+      workers?.delete(awaitedByClose);
+    }
+  }
+
+  private async work(): Promise<void> {
     const release = onAbort([this.group.context.closing, this.options.signal], () => this.stop());
     const following = this.follow().catch((error: unknown) => {
       if (!this.stopping.signal.aborted) this.stop({ error });
     });
-    await new Promise<void>((resolve) => onAbort([this.stopping.signal], resolve));
+    await aborted(this.stopping.signal);
     release();
     await this.drain();
     this.jobs.abandon();
@@ -80,13 +97,8 @@ export class Worker<Out, In> {
 
   private async drain(): Promise<void> {
     if (this.jobs.isIdle) return;
-    const { stopTimeoutMs } = this.options;
-    const { drained } = this;
-    const wait = (ms: number): Promise<void> => pause(ms, [drained.signal]).then(() => drained.abort());
-    // A handler may itself be waiting for `close()`, so the default there is short.
-    const release = onAbort([this.group.context.closing], () => void wait(stopTimeoutMs ?? LIMITS.workerCloseMs));
-    await wait(stopTimeoutMs ?? this.joined?.ackTimeoutMs ?? 0);
-    release();
+    await pause(this.options.stopTimeoutMs ?? this.joined?.ackTimeoutMs ?? 0, [this.drained.signal]);
+    this.drained.abort();
   }
 
   /** Joins at one leader after another until the worker stops. */
@@ -203,6 +215,14 @@ export class Worker<Out, In> {
     // If this fails, the event is redelivered anyway.
     job.refuse({ error: describe(error) }).catch(() => undefined);
   }
+}
+
+async function aborted(...signals: AbortSignal[]): Promise<void> {
+  let release = (): void => undefined;
+  await new Promise<void>((resolve) => {
+    release = onAbort(signals, resolve);
+  });
+  release();
 }
 
 /** A handler can throw any value. */

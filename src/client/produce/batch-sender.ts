@@ -4,7 +4,7 @@ import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { AnswerWatch } from './answer-watch.js';
-import { isUncertain, STOPPED, stoppedUnsent, tooLateToSend, unknownOutcome } from './append-errors.js';
+import { STOPPED, stoppedUnsent, tooLateToSend, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { LeaderNews } from './leader-news.js';
 import { LinkKeeper } from './link-keeper.js';
@@ -123,7 +123,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (batch === undefined) return;
     this.pace.refused(error, performance.now());
     const isOutOfTurn = OUT_OF_TURN.has(error.code) && this.numbering.hasEarlier(batch);
-    if (batch.number !== undefined && (isUncertain(error) || error.retryable || isOutOfTurn)) {
+    if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
       this.lastError = error;
       if (error.uncertain) this.markUncertain(batch, error);
       this.keeper.leave(link, error);

@@ -109,14 +109,7 @@ export class GroupUseCases {
     this.options = options;
     this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
     this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
-    const listOnLeader = leader.define<Pick<GroupName, 'stream'>, GroupInfo[]>({
-      name: 'groups.list',
-      ...LOOKING,
-      groupOf: () => ANY_GROUP,
-      run: onConfirmedLeader(list),
-    });
-    this.list = async (caller, request, signal) =>
-      (await listOnLeader(caller, request, signal)).filter((group) => isListedFor(caller, request.stream, group));
+    this.list = leader.define({ name: 'groups.list', ...LOOKING, groupOf: () => ANY_GROUP, run: list });
     this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
     this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
     const pausing = (name: string, isPaused: boolean): LeaderCall<GroupName, GroupInfo> => {
@@ -127,7 +120,11 @@ export class GroupUseCases {
     this.resume = pausing('groups.resume', false);
     this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
     this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
-    const settleOnLeader = leader.define<SettleRequest, readonly number[] | undefined>({ name: 'groups.settle', ...CONSUMING, run: onConfirmedLeader(settle) });
+    const settleOnLeader = leader.define<SettleRequest, readonly number[] | undefined>({
+      name: 'groups.settle',
+      ...CONSUMING,
+      run: onConfirmedLeader(settle),
+    });
     this.settle = async (caller, request, signal) => {
       const expired = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
       if (expired !== undefined) throw new ExpiredDeliveries(expired);
@@ -228,10 +225,11 @@ async function show(stream: Stream, { name }: GroupName, scope?: Scope): Promise
   return await countedInfoOf(stream, name);
 }
 
-function list(stream: Stream, _: unknown, scope?: Scope): Promise<GroupInfo[]> {
-  const visible = stream.state.groups.all().filter((group) => isVisible(group, scope));
-  return Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
-}
+const list: LeaderUseCase<Pick<GroupName, 'stream'>, GroupInfo[]>['run'] = async (stream, request, _, __, caller) => {
+  await stream.group.confirmReadIndex();
+  const visible = stream.state.groups.all().filter((group) => isListedFor(caller, request.stream, group));
+  return await Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
+};
 
 async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
   requireManageable(stream, name, scope);

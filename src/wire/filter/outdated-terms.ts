@@ -1,0 +1,15 @@
+import { compileStoredFilter, type FilterTerms } from './filter.js';
+import { outdatedTermProblem, parseTerm } from './where-term.js';
+
+/**
+ * Checks a filter that a client wants to store, and returns the problems of terms that only earlier releases accepted.
+ * The node decides about these, because it allows them if the group, channel or webhook already has them.
+ */
+export function checkFilterToStore(terms: FilterTerms): string[] {
+  compileStoredFilter(terms);
+  return (terms.where ?? []).flatMap((term, at) => {
+    const problem = outdatedTermProblem(term);
+    if (problem === undefined) parseTerm(term, `where[${at}]`);
+    return problem ?? [];
+  });
+}
