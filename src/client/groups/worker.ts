@@ -60,7 +60,7 @@ export class Worker<Out, In> {
   async run(): Promise<void> {
     const { workers, closing } = this.group.context;
     const ended = new AbortController();
-    // A handler may itself be waiting for `close()`, so by default that waits only briefly. The handler keeps its event.
+    // A handler may itself be waiting for `close()`, so by default that waits only briefly.
     const awaitedByClose =
       this.options.stopTimeoutMs === undefined
         ? aborted(closing, ended.signal).then(() => pause(LIMITS.workerCloseMs, [ended.signal]))

@@ -191,7 +191,14 @@ export class FakeNode {
     if (verdict === 'ignore') return undefined;
     if (verdict === 'kill') return this.kill();
     const fail = (failure: Partial<proto.Failure>): Promise<void> | undefined => {
-      const value = { code: 'INTERNAL', message: 'told to', leader: '', retryAfterMs: 0, ...failure };
+      const value = {
+        code: 'INTERNAL',
+        message: 'told to',
+        leader: '',
+        retryAfterMs: 0,
+        hadNoEffect: false,
+        ...failure,
+      };
       return stream.send({ requestId, outcome: { $case: 'failure', value } });
     };
     if (typeof verdict === 'object') {
