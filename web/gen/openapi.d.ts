@@ -916,6 +916,7 @@ export interface operations {
                         logIndex: number;
                         incarnation: string;
                         deadLetters?: number[];
+                        replicas?: number;
                     } | {
                         nodes: number;
                     };
@@ -2946,6 +2947,7 @@ export interface operations {
                                 actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                                 streams: string[];
                                 namespaces: string[];
+                                groups?: string[];
                             }[];
                             rateLimits: string[];
                             created: string;
@@ -2972,6 +2974,7 @@ export interface operations {
                         actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
+                        groups?: string[];
                     }[];
                     rateLimits?: string[];
                 };
@@ -2995,6 +2998,7 @@ export interface operations {
                             actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                             streams: string[];
                             namespaces: string[];
+                            groups?: string[];
                         }[];
                         rateLimits: string[];
                         created: string;
@@ -3032,6 +3036,7 @@ export interface operations {
                             actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                             streams: string[];
                             namespaces: string[];
+                            groups?: string[];
                         }[];
                         rateLimits: string[];
                         created: string;
@@ -3134,6 +3139,7 @@ export interface operations {
                                 actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                                 streams: string[];
                                 namespaces: string[];
+                                groups?: string[];
                             }[];
                             rateLimits: string[];
                             created: string;
@@ -3160,6 +3166,7 @@ export interface operations {
                         actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
+                        groups?: string[];
                     }[];
                     rateLimits?: string[];
                     password: string;
@@ -3184,6 +3191,7 @@ export interface operations {
                             actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                             streams: string[];
                             namespaces: string[];
+                            groups?: string[];
                         }[];
                         rateLimits: string[];
                         created: string;
@@ -3220,6 +3228,7 @@ export interface operations {
                             actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                             streams: string[];
                             namespaces: string[];
+                            groups?: string[];
                         }[];
                         rateLimits: string[];
                         created: string;
@@ -3342,6 +3351,7 @@ export interface operations {
                         actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
+                        groups?: string[];
                     }[];
                     lifetimeMs?: number;
                 };
@@ -3391,6 +3401,7 @@ export interface operations {
                             actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
                             streams: string[];
                             namespaces: string[];
+                            groups?: string[];
                         }[];
                         account?: {
                             kind: "key" | "user";

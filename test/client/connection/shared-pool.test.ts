@@ -78,7 +78,16 @@ async function startWithSlowStream(context: TestContext) {
     if (stream === 'slow' && ++seen.slowGets > 0) await resumed;
     return { event: { ...proto.Event.decode(new Uint8Array(0)), id: ID, namespace: `/${stream}` } };
   };
-  const receipt = { firstId: ID, lastId: ID, count: 1, term: 1, logIndex: 1, incarnation: '', deadLetters: [] };
+  const receipt = {
+    firstId: ID,
+    lastId: ID,
+    count: 1,
+    term: 1,
+    logIndex: 1,
+    incarnation: '',
+    deadLetters: [],
+    replicas: 1,
+  };
   const handlers = multiplexHandlers({ get, read: () => assert.fail('no reads') }, (call) =>
     call.receive(async ({ stream, requestId, producer }) => {
       if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;
