@@ -64,6 +64,7 @@ const OWNERS = {
   pino: 'src/telemetry',
   'prom-client': 'src/telemetry',
   tinypool: 'src/node',
+  '@opentelemetry/api': 'src/client/tracing',
   yaml: 'src/node',
   commander: 'cli',
   'fastest-levenshtein': '(cli|src/client)',
@@ -192,7 +193,14 @@ module.exports = {
       name: 'no-development-dependency-in-production',
       severity: 'error',
       from: { path: PRODUCTION },
-      to: { dependencyTypes: ['npm-dev'], pathNot: 'node_modules/@types/' },
+      to: { dependencyTypes: ['npm-dev'], pathNot: 'node_modules/(@types|@opentelemetry/api)/' },
+    },
+    {
+      name: 'only-types-from-opentelemetry',
+      comment: 'the client must bundle and run without this optional peer dependency',
+      severity: 'error',
+      from: { path: PRODUCTION },
+      to: { path: 'node_modules/@opentelemetry/', dependencyTypesNot: ['type-only'] },
     },
     {
       name: 'no-undeclared-package',

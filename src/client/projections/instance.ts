@@ -6,6 +6,7 @@ import { askInTurn } from '../connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { CallbackFailure } from '../connection/read-in-turn.js';
 import { onAbort, pause, unlessStopped } from '../connection/signals.js';
+import { traceBatch } from '../tracing/process-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import { type Checkpoints, callApplication, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
 import { type Batch, Feed } from './feed.js';
@@ -138,7 +139,7 @@ export class Instance<Out, Transaction> {
   }
 
   private async follow(lease: Lease): Promise<void> {
-    const { context, form } = this.definition;
+    const { context, form, name } = this.definition;
     const { checkpoint: store, reset, onProgress, batchSize = LIMITS.projectionBatchEvents } = this.options;
     const { signal } = lease;
     // Without a store, the transaction type is undefined.
@@ -151,7 +152,9 @@ export class Instance<Out, Transaction> {
     try {
       for (let batch = await feed.next(); batch !== undefined; batch = await feed.next()) {
         const { events, position, failure } = decoded(batch, form);
-        const handle = (transaction: Transaction): unknown => this.handler([...events], { transaction, signal });
+        const sources = failure === undefined ? batch.events : batch.events.slice(0, events.length);
+        const handle = (transaction: Transaction): unknown =>
+          traceBatch(context.stream, name, sources, () => this.handler([...events], { transaction, signal }));
         await checkpoints.advance(position, events.length > 0 ? handle : undefined);
         this.retryMs = LIMITS.projectionRetryMs;
         if (failure !== undefined) throw failure;

@@ -1,10 +1,19 @@
 import type { Attributes, Context } from '@opentelemetry/api';
 import { attributesOf, type Described, linksOf } from './span-details.js';
-import { endWithError, SPAN_KIND, spanContextOf, type Telemetry } from './telemetry.js';
+import {
+  endWithError,
+  ROOT_CONTEXT,
+  registeredTelemetry,
+  SPAN_KIND,
+  spanContextOf,
+  type Telemetry,
+} from './telemetry.js';
+
+type Stored = Described & { readonly id: string };
 
 interface Delivered {
   readonly attempt: number;
-  readonly event: Described & { readonly id: string };
+  readonly event: Stored;
 }
 
 /** The context of each delivered event's process span. */
@@ -19,7 +28,6 @@ export function traceDelivery(
 ): unknown {
   const attributes = {
     'messaging.consumer.group.name': group,
-    'messaging.message.id': event.id,
     'messaging.flotilla.delivery.attempt': attempt,
   };
   const parent = telemetry.extract(event.metadata);
@@ -27,6 +35,14 @@ export function traceDelivery(
     PROCESSING.set(event, context);
     return handle();
   });
+}
+
+/** If tracing is on, runs a projection's handler in a new trace that links to the producers of the batch. */
+export function traceBatch(stream: string, name: string, events: readonly Stored[], handle: () => unknown): unknown {
+  const telemetry = registeredTelemetry();
+  if (telemetry === undefined) return handle();
+  const attributes = { 'messaging.destination.subscription.name': name };
+  return traceProcess(telemetry, { stream, events, attributes, parent: ROOT_CONTEXT }, handle);
 }
 
 /** The parent of a send span. A `for await` loop cannot make the process span active, so a response looks it up. */
@@ -38,7 +54,7 @@ export function parentOfSend({ active }: Telemetry, cause: object | undefined): 
 
 interface Processing {
   readonly stream: string;
-  readonly events: readonly Described[];
+  readonly events: readonly Stored[];
   readonly attributes: Attributes;
   readonly parent: Context;
 }
@@ -47,6 +63,7 @@ interface Processing {
 function traceProcess(telemetry: Telemetry, processing: Processing, handle: (context: Context) => unknown): unknown {
   const { stream, events, parent } = processing;
   const attributes = { ...attributesOf(events), ...processing.attributes };
+  if (events.length === 1) attributes['messaging.message.id'] = events[0]?.id;
   const options = { kind: SPAN_KIND.consumer, attributes, links: linksOf(telemetry, events) };
   const [span, context] = telemetry.start('process', stream, options, parent);
   const succeed = (result: unknown): unknown => {

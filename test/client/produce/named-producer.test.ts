@@ -4,6 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { context as activeContext, propagation, trace } from '@opentelemetry/api';
+import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import { type ErrorCode, FlotillaError } from '../../../src/base/index.js';
 import { FlotillaClient, type Producer } from '../../../src/client/index.js';
 import type { Handlers } from '../../../src/rpc/index.js';
@@ -18,16 +20,20 @@ interface Fixture {
   readonly producer: Producer;
   /** Sequences and sizes of the batches that came, in order. */
   readonly came: string[];
+  /** Their checksums. */
+  readonly checksums: (number | undefined)[];
   /** What the next batches are told; those behind are acknowledged. */
   readonly answers: (ErrorCode | Promise<void>)[];
 }
 
 async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fixture> {
   const came: string[] = [];
+  const checksums: Fixture['checksums'] = [];
   const answers: (ErrorCode | Promise<void>)[] = [];
   const answer = async ({ producer, packed }: proto.ProduceRequest): Promise<proto.ProduceResponse['outcome']> => {
     assert.deepEqual([producer?.producerId, producer?.epoch, producer?.incarnation], [12, 3, INCARNATION]);
     came.push(`${producer?.sequence}:${packed?.count}`);
+    checksums.push(packed?.checksum);
     const told = answers.shift();
     if (typeof told === 'string')
       return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node said ${told}`)) };
@@ -53,7 +59,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
   const { address } = await startFixture(context, { produce, openProducer });
   const client = new FlotillaClient({ hosts: address, timeoutMs });
   context.after(() => client.close());
-  return { client, producer: await client.openProducer('n'), came, answers };
+  return { client, producer: await client.openProducer('n'), came, checksums, answers };
 }
 
 const events = (count: number): { namespace: string }[] => Array.from({ length: count }, () => ({ namespace: '/n' }));
@@ -86,6 +92,22 @@ test('what was sent behind an unknown outcome is unknown, too; the same events s
   await Promise.all([producer.append(events(1)), producer.append(events(2)), producer.append(events(3))]);
   assert.equal(producer.lastSequence, 7);
   assert.deepEqual(came, ['5:1', '5:1', '6:2', '5:1', '6:2', '7:3']);
+});
+
+test('with tracing, calls that are repeated after an unknown outcome send the same bytes', async (context) => {
+  new NodeTracerProvider().register();
+  context.after(() => {
+    for (const api of [trace, activeContext, propagation]) api.disable();
+  });
+  const { producer, came, checksums, answers } = await startProducer(context);
+  const append = (): Promise<unknown> => producer.append(events(1));
+  answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED');
+  await Promise.all([append(), append()].map((call) => assert.rejects(call, { code: 'OUTCOME_UNKNOWN' })));
+  await Promise.all([append(), append()]);
+  await append();
+  assert.deepEqual(came, ['5:1', '5:1', '6:1', '5:1', '6:1', '7:1']);
+  const [five, six, seven] = new Set(checksums);
+  assert.deepEqual(checksums, [five, five, six, five, six, seven]);
 });
 
 test('many batches are under way at once', async (context) => {
