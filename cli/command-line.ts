@@ -10,6 +10,7 @@ import { findSubcommand, withVocabulary } from './vocabulary.js';
 /** Each command's module is loaded only when it is needed: starting up is most of a short command's time. */
 const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   serve: async () => (await import('./server/serve.js')).serveCommand(),
+  dev: async () => (await import('./dev/dev.js')).devCommand(),
   produce: async () => (await import('./events/produce.js')).produceCommand(),
   backup: async () => (await import('./data/backup.js')).backupCommand(),
   restore: async () => (await import('./data/restore.js')).restoreCommand(),
@@ -153,6 +154,7 @@ Without a command, flotilla starts a server. Its options:
 
 ${optionsOf(await load('serve'))}
 Examples:
+  $ flotilla dev --demo
   $ flotilla -p 3000 -d ./data
   $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
   $ flotilla consume -n '/food/**' -t

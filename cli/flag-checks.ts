@@ -15,6 +15,8 @@ const TUNING =
 const INSPECTING = /^(?:get|trace|namespaces|inspect|sim)$| (?:list|show|status|attempts)$/;
 const READING = /^(?:consume|export|dump)$/;
 const RANGE = /^(?:limit|last|since|until|start.*|end-.*)$/;
+/** These commands run nodes, and read no FLOTILLA_CLIENT_ variables. */
+const SERVERS = /^(?:serve|dev)$/;
 /** All other server options can be overridden. */
 const FINAL_ON_SERVER = /^(?:config|max-token-age)$/;
 
@@ -25,7 +27,7 @@ const FAR_REACHING = /^(?:cluster (?:transfer|balance|drain|remove)|key revoke|u
 /** Makes a command report the flags that would have no effect. `name` is the command as typed, without `flotilla`. */
 export function addFlagChecks(command: Command, name: string, allCommands: () => Promise<Command[]>): void {
   for (const option of command.options) if (option.required && !isAlias(option)) watchValues(command, option, name);
-  if (name === 'serve' || command.commands.length > 0) return;
+  if (SERVERS.test(name) || command.commands.length > 0) return;
   command.hook('preAction', async () => {
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
     for (const option of flagOnlyOptions(command)) warnIfIgnored(command, option, name);
@@ -39,7 +41,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
 }
 
 function mayOverride(command: string, option: string): boolean {
-  if (command === 'serve') return !FINAL_ON_SERVER.test(option);
+  if (SERVERS.test(command)) return !FINAL_ON_SERVER.test(option);
   if (INSPECTING.test(command) || (READING.test(command) && RANGE.test(option))) return true;
   return CONNECTION.test(option) || TUNING.test(option);
 }

@@ -1,13 +1,19 @@
-/**
- * `npm start`: makes the checkout ready, then starts the three-node example. One process, so that a signal to npm
- * reaches it.
- */
+/** `npm start`: prepares the checkout, then runs `flotilla dev` in this process, so that signals to npm reach it. */
+import { fileURLToPath } from 'node:url';
+import { onParentGone } from './parent.mjs';
 import { setup } from './setup.mjs';
+
+const pathOf = (relative) => fileURLToPath(new URL(relative, import.meta.url));
+
+// The command watches npm too, but would miss an exit during the build.
+if (process.env.npm_lifecycle_event !== undefined) onParentGone(() => process.kill(process.pid, 'SIGHUP'));
 
 try {
   await setup();
-  const { main } = await import('../cluster-examples/three-nodes/start.mjs');
-  await main(process.argv.slice(2));
+  const args = process.argv.slice(2);
+  if (!args.some((arg) => /^(?:-d|--data-dir)/.test(arg))) args.unshift('--data-dir', pathOf('../.flotilla'));
+  process.argv = [process.execPath, pathOf('../cli/flotilla.cjs'), 'dev', ...args];
+  await import('../cli/flotilla.cjs');
 } catch (error) {
   process.stderr.write(`error: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;

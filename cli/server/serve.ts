@@ -14,6 +14,7 @@ import {
 import type { RunningNode } from '../../src/node/node-supervisor.js';
 import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
+import { acceptSupervision } from '../dev/supervised-node.js';
 import { EXIT, tellError } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
@@ -79,6 +80,7 @@ function modeOf(path: string): number {
 }
 
 async function serve(flags: Flags): Promise<number> {
+  acceptSupervision();
   const resolution = await resolveConfig({
     flags,
     env: process.env,

@@ -35,7 +35,7 @@ export function stopRequest(onHangUp?: () => void): Promise<string> {
     process.on('SIGINT', onSignal);
     process.on('SIGHUP', onHangUp ?? onSignal);
     process.on('disconnect', () => resolve('the process that started this node closed its channel'));
-    if (startedByNpm()) watchParent(() => resolve('npm, which started this node, has exited'));
+    onNpmGone(() => resolve('npm, which started this node, has exited'));
   });
 }
 
@@ -78,6 +78,11 @@ export function endWithNpm(): void {
   watchParent(() => {
     if (!handlesStop) process.exit(128 + constants.signals.SIGTERM);
   });
+}
+
+/** If npm started this process, calls `onGone` once npm has exited. */
+export function onNpmGone(onGone: () => void): void {
+  if (startedByNpm()) watchParent(onGone);
 }
 
 function startedByNpm(): boolean {

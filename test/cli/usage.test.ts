@@ -17,6 +17,8 @@ const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<R
   ['-H localhost', /^error: unknown option '-H'/],
   ['-p 65536 produce -n /a', /^error: option '-p, --port <port>': "65536"/],
   ['produce -n /a -p 0', /^error: option '-p, --port <port>': "0"/],
+  ['dev --nodes 10', /^error: option '--nodes': "10" is not a whole number from 1 to 9/],
+  ['dev --port-base 64534', /^error: option '--port-base': "64534" is not a whole number from 1 to 64533/],
   ['produce', /^error: option '-n, --namespace <namespace>': is required/],
   ['produce -n /$x', /^error: option '-n, --namespace <namespace>'.*system/],
   ['produce -n /a -P 4.', /^error: option '-P, --parent <id>'.*"4\."/],

@@ -1,0 +1,61 @@
+import { resolve } from 'node:path';
+import { Command } from 'commander';
+import { EXIT } from '../io/output.js';
+import { type DevOptions, HTTP_OFFSET } from './layout.js';
+
+const NODES_MAX = 9;
+const PORT_MAX = 65_535;
+
+interface DevFlags {
+  readonly nodes?: string;
+  readonly dataDir?: string;
+  readonly portBase?: string;
+  readonly demo?: true;
+  readonly plain?: true;
+}
+
+const HELP = `
+In a terminal, select a node with its number or the arrow keys. Then press k to kill
+it, r to restart it or p to partition it from its peers. Press h to heal all
+partitions, and q or Ctrl-C to stop. The data is kept for the next start.
+
+FLOTILLA_SERVER_<OPTION> variables apply to every node.
+
+Examples:
+  $ flotilla dev --demo
+  $ flotilla dev --nodes 5 --port-base 5000 --data-dir .other`;
+
+export function devCommand(): Command {
+  return new Command('dev')
+    .description('run a local cluster for development')
+    .option('--nodes <number>', `number of nodes, 1 to ${NODES_MAX} (default: 3)`)
+    .option('-d, --data-dir <dir>', 'directory for data and logs (default: .flotilla/dev; npm start uses .flotilla)')
+    .option('-p, --port-base <port>', `first of the gRPC ports; HTTP ports are ${HTTP_OFFSET} higher (default: 3000)`)
+    .option('--demo', 'add sample traffic, a consumer group and parked events')
+    .option('--plain', 'run without the status view and keys, even in a terminal')
+    .addHelpText('after', HELP)
+    .action(async (flags: DevFlags, command: Command) => {
+      const options = optionsOf(flags, command);
+      const { Session } = await import('./session.js');
+      process.exitCode = await new Session(options).run();
+    });
+}
+
+/** FLOTILLA_CLIENT_ variables do not apply: one that was set for `inspect` must not start nodes in its directory. */
+function optionsOf(flags: DevFlags, command: Command): DevOptions {
+  const integer = (flag: string, text: string, max: number): number => {
+    const value = Number(text);
+    if (Number.isInteger(value) && value >= 1 && value <= max) return value;
+    const problem = `option '${flag}': ${JSON.stringify(text)} is not a whole number from 1 to ${max}`;
+    return command.error(`error: ${problem}`, { exitCode: EXIT.usage });
+  };
+  const nodes = integer('--nodes', flags.nodes ?? '3', NODES_MAX);
+  return {
+    nodes,
+    portBase: integer('--port-base', flags.portBase ?? '3000', PORT_MAX - HTTP_OFFSET - nodes + 1),
+    // Not the default of `flotilla serve`, whose single node would gain peers and then depend on them.
+    dataDir: resolve(flags.dataDir ?? '.flotilla/dev'),
+    demo: flags.demo === true,
+    plain: flags.plain === true,
+  };
+}

@@ -1,0 +1,94 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { LIMITS } from '../../src/base/index.js';
+import { environmentName } from '../../src/node/config/index.js';
+import { escapeControls } from '../io/output.js';
+import { type NodeLayout, serveArguments } from './layout.js';
+import { BLOCKED_PORTS } from './supervised-node.js';
+
+const LOG_BYTES_MAX = 16 * 1024 * 1024;
+const SHOWN_LINES = 12;
+const STOP_TIMEOUT_MS = LIMITS.shutdownMs + 2000;
+
+/**
+ * One run of `flotilla serve`, with its output in a file. The node stops when its IPC channel closes, which covers a
+ * parent that is killed. It has a separate process group, so that Ctrl-C reaches only the parent.
+ */
+export class NodeProcess {
+  /** Never rejects. */
+  readonly exited: Promise<void>;
+  /** How the process ended, or undefined while it runs. */
+  exit: string | undefined;
+  /** Whether this command ended the process or asked it to end. */
+  isEnding = false;
+  hasFailed = false;
+  private readonly child: ChildProcess;
+  private readonly logPath: string;
+  private readonly logStart: number;
+
+  constructor(layout: NodeLayout, blockedPorts: readonly number[]) {
+    this.logPath = layout.logPath;
+    const log = openLog(layout.logPath);
+    this.logStart = fstatSync(log).size;
+    this.child = spawn(process.execPath, [...process.argv.slice(1, 2), ...serveArguments(layout)], {
+      // A single node has no --peer-addr flag to override the variable.
+      env: { ...process.env, [environmentName('peer-addr')]: '', [BLOCKED_PORTS]: JSON.stringify(blockedPorts) },
+      stdio: ['ignore', log, log, 'ipc'],
+      detached: true,
+      windowsHide: true,
+    });
+    closeSync(log);
+    this.exited = new Promise((resolve) => {
+      const end = (exit: string): void => {
+        this.exit ??= exit;
+        resolve();
+      };
+      this.child.on('error', (error) => end(`with ${error.message}`));
+      this.child.once('exit', (code, signal) => {
+        this.hasFailed = code !== 0 && signal !== 'SIGKILL';
+        end(signal === null ? `with exit code ${code}` : `by ${signal}`);
+      });
+    });
+  }
+
+  get pid(): number | undefined {
+    return this.child.pid;
+  }
+
+  block(ports: readonly number[]): void {
+    // Sending fails only if the node has exited.
+    this.child.send(ports, () => undefined);
+  }
+
+  /** Shuts the node down, and kills it if that takes too long. */
+  async stop(): Promise<void> {
+    if (!this.isEnding) {
+      this.child.kill('SIGTERM');
+      // The user may have paused the node.
+      if (process.platform !== 'win32') this.child.kill('SIGCONT');
+    }
+    this.isEnding = true;
+    const timer = setTimeout(() => this.kill(), STOP_TIMEOUT_MS);
+    await this.exited;
+    clearTimeout(timer);
+  }
+
+  kill(): void {
+    this.isEnding = true;
+    this.child.kill('SIGKILL');
+  }
+
+  lastLogLines(): string {
+    const written = existsSync(this.logPath) ? readFileSync(this.logPath).toString('utf8', this.logStart).trim() : '';
+    const lines = (written || '(nothing)').split('\n').slice(-SHOWN_LINES);
+    return escapeControls([`Its last log lines (${this.logPath}):`, ...lines].join('\n  '));
+  }
+}
+
+/** Appends to the previous run's log, unless that is large enough to rotate. */
+function openLog(path: string): number {
+  mkdirSync(dirname(path), { recursive: true });
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > LOG_BYTES_MAX) renameSync(path, `${path}.old`);
+  return openSync(path, 'a', 0o600);
+}

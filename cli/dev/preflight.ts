@@ -1,0 +1,43 @@
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { LIMITS, messageOf } from '../../src/base/index.js';
+import { resolveConfig, type ServerConfig } from '../../src/node/config/index.js';
+import { actorsIn } from '../../src/storage/directory/index.js';
+import { warn } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
+import { type DevOptions, HOST, layoutOf, layoutsOf } from './layout.js';
+
+/** Throws if the cluster cannot start. Returns the configuration of node 1. */
+export async function preflight(options: DevOptions): Promise<ServerConfig> {
+  const resolution = await resolveConfig({
+    flags: layoutOf(options, 1).flags,
+    env: process.env,
+    readFile: (path) => readTextFile(path, LIMITS.configFileBytes),
+  });
+  if ('problems' in resolution) throw new Error(resolution.problems.join('; '));
+  for (const port of layoutsOf(options).flatMap((node) => [node.port, node.httpPort])) await requireFree(port);
+  await checkExistingNodes(options);
+  return resolution.config;
+}
+
+async function requireFree(port: number): Promise<void> {
+  const server = createServer((socket) => socket.destroy());
+  try {
+    await once(server.listen({ port, host: HOST, exclusive: true }), 'listening');
+  } catch (error) {
+    const isTaken = error instanceof Error && 'code' in error && error.code === 'EADDRINUSE';
+    const advice =
+      'stop the program that uses it, or change --port-base; a second cluster also needs its own --data-dir';
+    throw new Error(isTaken ? `port ${port} is taken: ${advice}` : `cannot use port ${port}: ${messageOf(error)}`);
+  }
+  await once(server.close(), 'close');
+}
+
+async function checkExistingNodes({ dataDir, nodes }: DevOptions): Promise<void> {
+  const { length } = await actorsIn(dataDir);
+  if (length <= nodes) return;
+  const problem = `${dataDir} contains the data of ${length} nodes; use --nodes ${length} or another --data-dir`;
+  // Further directories may belong to members that were removed or are started by hand.
+  if (nodes < 3 && 2 * nodes <= length) throw new Error(problem);
+  warn(problem);
+}

@@ -1,0 +1,48 @@
+/** The local cluster and OpenTelemetry guides, run from the packed package. */
+import assert from 'node:assert/strict';
+import { readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { FlotillaClient } from '../../src/client/index.js';
+import { devFixture, READY } from '../cluster/dev/dev-fixture.js';
+import { blocksOf, followPage } from '../support/docs.js';
+import { CommandProcess } from '../support/processes/command-process.js';
+import { until } from '../support/until.js';
+import { packedPackage, ROOT, run } from './packed-package.js';
+
+const SDK = 'node_modules/@opentelemetry/sdk-trace-node';
+
+test('the installed package runs a demo cluster and traces an application', async (context) => {
+  const { folder, installed } = await packedPackage();
+  symlinkSync(join(ROOT, SDK), join(folder, SDK));
+  const command = join(installed, 'cli/flotilla.cjs');
+  const { folder: elsewhere, port, nodePids, nodesGone } = await devFixture(context, 3);
+  const node = { address: `127.0.0.1:${port}`, port };
+  const args = blocksOf('guides/local-cluster.md', node)[0]?.text.trim().split(' ').slice(2) ?? [];
+  const dev = new CommandProcess(command, [...args, '--port-base', String(port)], { cwd: elsewhere });
+  await dev.says(READY);
+  assert.deepEqual(readdirSync(join(elsewhere, '.flotilla')), ['dev']);
+  await using client = new FlotillaClient({ hosts: node.address });
+  await until('three orders are parked', async () => (await client.group('demo-billing').info()).parked === 3);
+
+  for (const page of ['guides/local-cluster.md', 'guides/opentelemetry.md'])
+    await context.test(`the commands in ${page} print what it shows`, () =>
+      followPage(page, node, { folder, command }),
+    );
+
+  await context.test('a bundle traces without any installed package', async () => {
+    const [entry, bundle] = [join(folder, 'traced.mjs'), join(elsewhere, 'bundle.mjs')];
+    writeFileSync(entry, "import './telemetry.mjs'; import './shop.mjs';");
+    const banner = "const require = process.getBuiltinModule('module').createRequire(import.meta.url);";
+    const options = ['--bundle', '--platform=node', '--format=esm', `--banner:js=${banner}`, '--log-level=warning'];
+    const { stderr } = await run(join(ROOT, 'node_modules/.bin/esbuild'), [entry, ...options, `--outfile=${bundle}`]);
+    assert.equal(stderr, '');
+    assert.match((await run(process.execPath, [bundle])).stdout, /^send (.* \w{32}\)\n)send \1process \1$/);
+  });
+
+  await context.test('no node outlives SIGKILL', async () => {
+    assert.equal(nodePids().length, 3);
+    dev.kill('SIGKILL');
+    await nodesGone();
+  });
+});
