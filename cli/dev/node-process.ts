@@ -39,6 +39,7 @@ export class NodeProcess {
       windowsHide: true,
     });
     closeSync(log);
+    resumeIfOrphaned(this.child);
     this.exited = new Promise((resolve) => {
       const end = (exit: string): void => {
         this.exit ??= exit;
@@ -84,6 +85,16 @@ export class NodeProcess {
     const lines = (written || '(nothing)').split('\n').slice(-SHOWN_LINES);
     return escapeControls([`Its last log lines (${this.logPath}):`, ...lines].join('\n  '));
   }
+}
+
+/** A paused node cannot notice that this process was killed. A shell waits for its input to close, and resumes it. */
+function resumeIfOrphaned(node: ChildProcess): void {
+  if (node.pid === undefined) return;
+  const script = `read line; kill -CONT ${node.pid}`;
+  const shell = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+  // Windows has neither the shell nor the signal.
+  shell.on('error', () => undefined);
+  node.once('exit', () => shell.kill('SIGKILL'));
 }
 
 /** Appends to the previous run's log, unless that is large enough to rotate. */

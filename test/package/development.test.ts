@@ -40,8 +40,9 @@ test('the installed package runs a demo cluster and traces an application', asyn
     assert.match((await run(process.execPath, [bundle])).stdout, /^send (.* \w{32}\)\n)send \1process \1$/);
   });
 
-  await context.test('no node outlives SIGKILL', async () => {
+  await context.test('no node outlives SIGKILL, not even a paused one', async () => {
     assert.equal(nodePids().length, 3);
+    for (const pid of nodePids().slice(2)) process.kill(pid, 'SIGSTOP');
     dev.kill('SIGKILL');
     await nodesGone();
   });
