@@ -22,3 +22,19 @@ test('a client whose hosts are of two clusters stays with the one that it met fi
   await own.start(port);
   assert.equal((await client.produce({ namespace: '/a', data: '3' })).eventId.counter, 2);
 });
+
+test('a tail fails instead of waiting forever when a restored cluster takes over its addresses', async () => {
+  const { nodes } = await cluster(3);
+  const client = clientOf(nodes, { connectTimeoutMs: 500 });
+  await client.produce({ namespace: '/a', data: '1' });
+  const tail = client.read({ tail: true });
+  await tail.next();
+  const ended = assert.rejects(tail.next(), code('FOREIGN_NODE'));
+  const ports = nodes.map(({ port }) => port);
+  await Promise.all(nodes.map((node) => node.kill()));
+  for (const [at, node] of nodes.slice(0, 2).entries()) {
+    node.clusterId = 'd'.repeat(32);
+    await node.start(ports[at]);
+  }
+  await ended;
+});

@@ -90,6 +90,8 @@ export class Attempts {
   private reason: FlotillaError | undefined;
   /** An attempt at a change that may have taken effect. Later refusals say nothing of it. */
   private doubt: FlotillaError | undefined;
+  /** The addresses at which another cluster has answered since this client's cluster last did. */
+  private foreign: Set<string> | undefined;
 
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
@@ -133,6 +135,7 @@ export class Attempts {
     this.backOff.succeeded();
     this.reason = undefined;
     this.doubt = undefined;
+    this.foreign = undefined;
     this.runsOutSinceMs = undefined;
     this.isEndless = false;
     this.lastProgressMs = performance.now();
@@ -147,7 +150,7 @@ export class Attempts {
   /** After a failed attempt: waits, and chooses the next node. Throws where the failure is final. */
   async failed(
     failure: FlotillaError,
-    { goesOn = false, isEndless = false, mayIdle = false }: Leniency = {},
+    { goesOn = false, isEndless: outlastsOutages = false, mayIdle = false }: Leniency = {},
   ): Promise<void> {
     const { hosts, closing } = this.context;
     const { isRead = false, signal, stop } = this.options;
@@ -161,6 +164,7 @@ export class Attempts {
     if (this.reason === undefined || !isSilence(failure)) this.reason = failure;
     // Further calls do not begin with it.
     if (isSilence(failure)) hosts.failed(this.address);
+    const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
     // The time of an outage before it does not count: the node that is back may not be as far as the others yet.
     if (!isEndless) this.runsOutSinceMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
@@ -172,6 +176,16 @@ export class Attempts {
     await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
     this.throwIfStopped();
     this.askedMs = performance.now();
+  }
+
+  /** Records a failure. If most addresses now belong to another cluster, as after a restore, waiting is pointless. */
+  private isClusterReplaced(failure: FlotillaError): boolean {
+    if (failure.code === 'FOREIGN_NODE') this.foreign = new Set(this.foreign).add(this.address);
+    else if (this.foreign !== undefined && !isSilence(failure)) {
+      this.foreign = undefined;
+      this.runsOutSinceMs = undefined;
+    }
+    return (this.foreign?.size ?? 0) > this.context.hosts.all.length / 2;
   }
 
   private final(failure: FlotillaError): FlotillaError {
