@@ -10,6 +10,8 @@ interface Preview {
   /** Their counters by deferred namespace. All others are under the empty name. */
   readonly counters: Map<string, number[]>;
   readonly first: number;
+  /** The lowest cursor of a deferred namespace, or infinity. */
+  readonly firstDeferred: number;
   through: number;
 }
 
@@ -42,7 +44,8 @@ export class SkipCount {
     if (range === undefined || !hasTime()) return;
     const isLong = set.end - range[0] > UNFILTERED_PREVIEW_EVENTS;
     if (isLong && set.cursors.size === 0 && isUnfiltered(group.settings.filter)) return;
-    const preview: Preview = { counters: new Map(), first: firstCounter, through: range[0] - 1 };
+    const firstDeferred = Math.min(...set.cursors.values());
+    const preview: Preview = { counters: new Map(), first: firstCounter, firstDeferred, through: range[0] - 1 };
     this.preview = preview;
     try {
       await scanToCount(this.log, groupFilter(group.settings.filter), [range[0], set.end], ({ events, through }) => {
@@ -83,7 +86,9 @@ export class SkipCount {
         0,
       );
     const { counters = [], first = firstCounter, through = firstCounter } = this.preview ?? {};
-    count += unsettled(this.next, first - 1) + unsettled(through + 1, firstCounter - 1);
+    const unread = unsettled(through + 1, firstCounter - 1);
+    count += unsettled(this.next, first - 1) + unread;
+    if (this.preview !== undefined) count += estimateDeferred(this.preview, firstCounter - 1 - through - unread);
     for (const [namespace, each] of counters) {
       const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
       count += each.filter((counter) => counter >= next && counter < firstCounter).length;
@@ -92,6 +97,13 @@ export class SkipCount {
     this.next = firstCounter;
     return count;
   }
+}
+
+/** Extrapolates a preview that ran out of time to `passed` later events, which look settled even if deferred. */
+function estimateDeferred({ counters, firstDeferred, through }: Preview, passed: number): number {
+  if (passed <= 0 || through < firstDeferred) return 0;
+  const deferred = [...counters].reduce((sum, [namespace, each]) => sum + (namespace === '' ? 0 : each.length), 0);
+  return Math.round((passed * deferred) / (through - firstDeferred + 1));
 }
 
 function isUnfiltered({ globs, exclude, types, where }: StoredFilter): boolean {

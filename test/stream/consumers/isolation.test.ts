@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { SkipCount } from '../../../src/stream/consumers/skip-count.js';
 import type { Delivery, WebhookTransport } from '../../../src/stream/index.js';
 import { RequestSlots } from '../../../src/webhook/request-slots.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
@@ -27,6 +28,22 @@ test('a stuck namespace blocks no other, and its backlog takes neither memory no
   await group.retain(5);
   const { backlog, skipped } = await group.figures();
   assert.deepEqual([backlog, skipped], [3, 79_998]);
+});
+
+test('the removed backlog of a stuck namespace is estimated if there is no time to read it', async (context) => {
+  const group = await TestGroup.create();
+  limitMemory(group);
+  for (const job of jobs(20)) await group.append([...new Array(100).fill('/stuck'), job], 8000);
+  assert.equal((await group.work(await group.join(), isStuck)).length, 20);
+  const { prepare } = SkipCount.prototype;
+  const readOnce: typeof prepare = function (this: SkipCount, state, firstKept) {
+    let checks = 0;
+    return prepare.call(this, state, firstKept, () => checks++ === 0);
+  };
+  context.mock.method(SkipCount.prototype, 'prepare', readOnce);
+  await group.retain(1);
+  const { skipped } = await group.figures();
+  assert.ok(Math.abs(skipped - 2000) <= 20, `skipped ${skipped} of 2000`);
 });
 
 test('no namespace is deferred before version 4 is active', async () => {
