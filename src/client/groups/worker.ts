@@ -225,8 +225,12 @@ async function aborted(...signals: AbortSignal[]): Promise<void> {
   release();
 }
 
-/** A handler can throw any value. */
-function describe(error: unknown): string {
+/** A handler can throw any value. Causes are included, because a message such as "fetch failed" explains nothing. */
+function describe(error: unknown, causesLeft = 3): string {
   const message: unknown = error instanceof Error ? error.message || error.name : error;
-  return shorten(typeof message === 'string' ? message : inspect(message), ERROR_LENGTH);
+  const text = typeof message === 'string' ? message : inspect(message);
+  const first: unknown = error instanceof AggregateError ? error.errors[0] : undefined;
+  const cause = error instanceof Error ? (error.cause ?? first) : undefined;
+  const detail = cause instanceof Error && causesLeft > 0 ? describe(cause, causesLeft - 1) : '';
+  return shorten(text.includes(detail) ? text : `${text}: ${detail}`, ERROR_LENGTH);
 }

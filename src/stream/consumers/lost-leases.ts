@@ -4,6 +4,11 @@ import type { OpenEvent } from './open-event.js';
 
 export type LossCause = 'timeout' | 'disconnect';
 
+const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
+  timeout: 'the consumer did not respond within the acknowledgement timeout',
+  disconnect: 'the consumer crashed or disconnected',
+};
+
 /**
  * Ends leases that got no answer, and decides which events are to blame. Any event that a consumer holds can crash or
  * block it, so a failure counts only if there is no other suspect. Returns the events that are charged.
@@ -27,6 +32,7 @@ export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause:
     if (verdict === 'interrupted') history.interruptions++;
     else if (verdict !== 'unstarted') {
       history.failures++;
+      history.lastError ??= LOSS_ERRORS[cause];
       charged.add(open);
     }
     history.lastMember = cause === 'timeout' ? lease.member : undefined;

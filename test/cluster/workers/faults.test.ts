@@ -47,6 +47,7 @@ test(
         return (await group.info()).backlog === 0;
       });
       assert.deepEqual([Object.keys(await parkedReasons(group)), (await group.info()).acknowledged], [['/crash'], 30]);
+      assert.match((await parkedReasons(group))['/crash'] ?? '', /last error: the consumer crashed or disconnected$/);
     });
 
     await context.test('synchronous handlers each get their whole timeout', async () => {

@@ -196,12 +196,12 @@ test(
     await appendJobs(client, 2);
     const group = client.group('g', { maxDeliveries: 2, backoffMs: 1 });
     const stop = startWorker(group, ({ event, attempt }) => {
-      if (event.text() === '0') throw new Error(`card declined ${attempt}`);
+      if (event.text() === '0') throw new Error(`card declined ${attempt}`, { cause: new Error('expired') });
       return Promise.reject({ status: 402 });
     });
     await reaches(group, { parked: 2 });
     assert.deepEqual(await parkedReasons(group), {
-      '/jobs/0': 'not acknowledged in 2 attempts; last error: card declined 2',
+      '/jobs/0': 'not acknowledged in 2 attempts; last error: card declined 2: expired',
       '/jobs/1': 'not acknowledged in 2 attempts; last error: { status: 402 }',
     });
     await stop();
