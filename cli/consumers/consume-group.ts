@@ -79,13 +79,14 @@ function startOf({ startAfter, since, fromNow }: MemberJob): GroupStart {
   return fromNow === true ? 'end' : 'beginning';
 }
 
-/** Never rejects: where the group can't be asked, its member ends by itself, or goes on. */
+/** Stops the consumer when the group has nothing more to deliver. Failed requests are repeated. */
 async function endWhenDone(group: ReturnType<FlotillaClient['group']>, stop: AbortController): Promise<void> {
   while (!stop.signal.aborted) {
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
     try {
-      const { lag, inFlight, members } = await group.info();
-      if (lag === 0 && inFlight === 0 && members.length > 0) stop.abort();
+      const { lag, inFlight, members, paused } = await group.info();
+      if (paused) warn(`consumer group ${group.name} is paused; run "flotilla group resume ${group.name}"`);
+      if (paused || (lag === 0 && inFlight === 0 && members.length > 0)) stop.abort();
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
     }

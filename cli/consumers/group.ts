@@ -98,9 +98,10 @@ function listCommand(): Command {
     const rows = groups.map((group) => [
       group.name,
       ...Object.values(figuresOf(group)),
+      backlogText(group),
       ...(group.paused ? ['paused'] : []),
     ]);
-    const titles = ['group', ...FIGURES].map((title) => title.toUpperCase());
+    const titles = ['group', ...FIGURES, 'backlog'].map((title) => title.toUpperCase());
     if (groups.some(({ paused }) => paused)) titles.push('STATE');
     await printResult(settings.flag('json') ? groups : tableOf([titles, ...rows]));
   });

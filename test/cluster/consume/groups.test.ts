@@ -153,10 +153,15 @@ test(
     };
     const printed = await run('consume', '-g', 'work', '-n', '/orders/1*', '--json', '-l', '3');
     assert.equal(printed.trimEnd().split('\n').length, 3);
+    await cluster.client().group('work').pause();
+    const paused = await flotilla(['-H', cluster.node(1).address, 'consume', '-g', 'work']);
+    assert.deepEqual([paused.code, paused.stdout], [0, '']);
+    assert.match(paused.stderr, /is paused; run "flotilla group resume work"/);
+    await cluster.client().group('work').resume();
     const rest = await run('consume', '-g', 'work', '-n', '/orders/1*', '--json');
     const ids = `${printed}${rest}`.trimEnd().split('\n');
     assert.equal(new Set(ids).size, 11, 'all of them, none twice');
-    assert.match(await run('group', 'list'), /^GROUP +LAG +IN FLIGHT.*\nwork +\d+ +0 +0 +11 +0 +0 +0\n$/);
+    assert.match(await run('group', 'list'), /^GROUP +LAG +IN FLIGHT.*BACKLOG\nwork +\d+ +0 +0 +11 +0 +0 +0 +0\n$/);
     assert.match(await run('group', 'reset', 'work', '--to', 'end'), /^group +work\nfilter .*\norder .*\nlag +0\n/);
     const other = await flotilla(['-H', cluster.node(1).address, 'consume', '-g', 'work', '-n', '/others']);
     assert.match(other.stderr, /ALREADY_EXISTS/);
