@@ -38,15 +38,15 @@ function textOf({ path, groups, damages, notes }: Verification): string {
   const sum = (figure: (group: VerifiedGroup) => number): number =>
     groups.reduce((total, group) => total + figure(group), 0);
   const held =
-    `${groups.length} groups, ${sum(({ segments }) => segments)} segments, ${sum(({ records }) => records)} ` +
+    `${groups.length} Raft groups, ${sum(({ segments }) => segments)} segments, ${sum(({ records }) => records)} ` +
     `records, ${sum(({ events }) => events)} events`;
   const remarks = notes.map((note) => `  note: ${note}\n`).join('');
-  if (damages.length === 0) return `${path}: sound (${held})\n${remarks}`;
+  if (damages.length === 0) return `${path}: intact (${held})\n${remarks}`;
   const remedies = [...new Set(damages.map(({ remedy }) => remedy))]
     .map((remedy) => `  ${remedy}: ${REMEDIES[remedy]}\n`)
     .join('');
   return (
-    `${path}: ${damages.length} problems (readable: ` +
+    `${path}: ${damages.length} ${damages.length === 1 ? 'problem' : 'problems'} (readable: ` +
     `${held})\n${damages.map(damageText).join('')}${remarks}What to do:\n${remedies}`
   );
 }

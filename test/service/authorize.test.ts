@@ -59,9 +59,9 @@ test('a caller may do what its permissions name, and hears what it may not, and 
   authorize(unrestricted('anybody'), 'admin');
   assert.throws(() => authorize(reader, 'append', 'orders'), {
     code: 'PERMISSION_DENIED',
-    message: 'reader may not append in stream "orders"',
+    message: 'reader lacks the append permission in stream "orders"',
   });
-  assert.throws(() => authorize(reader, 'admin'), { message: 'reader may not admin' });
+  assert.throws(() => authorize(reader, 'admin'), { message: 'reader lacks the admin permission' });
 });
 
 test('a condition may ask for nothing that its caller may not append to', () => {

@@ -146,7 +146,10 @@ test('a group that is there is refused where it has other settings than those th
   assert.deepEqual((await create({})).settings, made.settings, 'nothing is asked for');
   assert.deepEqual((await create({ order: 'all' })).settings, made.settings);
   await assert.rejects(create({ filter: { globs: ['/others'] } }), { code: 'ALREADY_EXISTS' });
-  await assert.rejects(create({ order: 'none' }), { code: 'ALREADY_EXISTS' });
+  await assert.rejects(create({ order: 'none' }), {
+    code: 'ALREADY_EXISTS',
+    message: /settings \(order\); .*group set/,
+  });
   const changed = await node.does((groups) => groups.change(ANYBODY, { ...NAMED, settings: { ackTimeoutMs: 5 } }));
   assert.deepEqual(changed.settings, { ...made.settings, ackTimeoutMs: 5 });
   assert.deepEqual((await create({ order: 'all' })).settings, changed.settings);

@@ -121,7 +121,7 @@ test('the leader asks once more whether the caller may do it, and hears who it i
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
-  const refused = { code: 'PERMISSION_DENIED', message: 'reader may not append in stream "default"' };
+  const refused = { code: 'PERMISSION_DENIED', message: 'reader lacks the append permission in stream "default"' };
   await assert.rejects(nodes.at(2).open(reader, TILL), refused);
   assert.equal(nodes.passedOn.length, 0, 'it is refused where it comes in');
   // A node that lets through what it should not.

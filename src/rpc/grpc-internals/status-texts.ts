@@ -46,9 +46,9 @@ export function whyUnconnected(details: string): string {
 const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^Protocol error/, "does not speak gRPC (this may be a node's HTTP port)"],
   [/wrong version number/, 'does not use TLS (the cluster may have no key)'],
-  [/certificate/, 'has a certificate that the given CA did not sign'],
+  [/certificate/, 'has a certificate that the given CA did not sign (get the right one with "flotilla cluster ca")'],
   // All that shows of a node that speaks TLS alone.
-  [/^Failed to connect$/, 'closed the connection (the cluster may require TLS)'],
+  [/^Failed to connect$/, 'closed the connection (the cluster may require TLS; specify its CA certificate)'],
 ];
 
 /**

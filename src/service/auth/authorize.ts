@@ -135,7 +135,7 @@ function isAmong(streams: readonly string[], stream: string): boolean {
 
 function denied({ principal }: Caller, action: Action, stream: string | undefined, hint = ''): FlotillaError {
   const where = stream === undefined ? '' : ` in stream ${JSON.stringify(stream || DEFAULT_STREAM)}`;
-  return new FlotillaError('PERMISSION_DENIED', `${principal} may not ${action}${where}${hint}`);
+  return new FlotillaError('PERMISSION_DENIED', `${principal} lacks the ${action} permission${where}${hint}`);
 }
 
 /** What a caller appends, and on what that depends, is within its scope. Throws PERMISSION_DENIED. */

@@ -209,7 +209,16 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
   const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
     return created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
-  throw new FlotillaError('ALREADY_EXISTS', `consumer group "${created.name}" already exists with different settings`);
+  const conflict = `consumer group "${created.name}" already exists with different settings`;
+  const hint = isVisible(created, scope) ? settingsHint(created.settings, asked) : '';
+  throw new FlotillaError('ALREADY_EXISTS', `${conflict}${hint}`);
+}
+
+function settingsHint(stored: object, asked: object): string {
+  const names = Object.entries(asked)
+    .filter(([name, value]) => JSON.stringify(value) !== JSON.stringify(Reflect.get(stored, name)))
+    .map(([name]) => name);
+  return ` (${names.join(', ')}); omit them, or change them with group.set() or "flotilla group set"`;
 }
 
 async function change(stream: Stream, { name, settings }: GroupChanges, scope?: Scope): Promise<GroupInfo> {

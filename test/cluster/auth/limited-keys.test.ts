@@ -104,7 +104,9 @@ test('an API key for a part of everything', async (context) => {
       void call.send({ request: { $case: 'join', value: join }, credit: 1 });
       assert.deepEqual(await outcome, {
         $case: 'failure',
-        value: failureToProto(new FlotillaError('PERMISSION_DENIED', 'API key worker may not append in stream "jobs"')),
+        value: failureToProto(
+          new FlotillaError('PERMISSION_DENIED', 'API key worker lacks the append permission in stream "jobs"'),
+        ),
       });
       client.close();
     },

@@ -138,7 +138,7 @@ test('a cluster with a key', async (context) => {
     };
     assert.match(await outcomeOf('produce', '-n', '/cli/1', '-d', 'x'), /^0 /);
     assert.match(await outcomeOf('produce', '-n', '/orders/1', '-d', 'x'), /^1 .*may not append to "\/orders\/1"/s);
-    assert.match(await outcomeOf('key', 'list'), /^1 .*API key cli may not admin/s);
+    assert.match(await outcomeOf('key', 'list'), /^1 .*API key cli lacks the admin permission/s);
     assert.match(
       (await cluster.command(node, ['key', 'list', ...holder])).stdout,
       /^cli .*append, read for \/cli\/\*\*$/m,

@@ -50,7 +50,7 @@ test('users and tokens', async (context) => {
     assert.deepEqual(await namespacesRead(token), ['/orders/1']);
     await assert.rejects(client({ token }).produce({ namespace: '/orders/1' }), {
       code: 'PERMISSION_DENIED',
-      message: /user ann may not append/,
+      message: /user ann lacks the append permission/,
     });
     for (const wrong of [{ user: 'ann', password: 'wrong' }, { user: 'bob', password: PASSWORD }, {}])
       await assert.rejects(client().access.createToken(wrong), { code: 'UNAUTHENTICATED' });
