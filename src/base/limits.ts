@@ -70,6 +70,8 @@ export const LIMITS = {
   entryBytes: 1 * MiB,
   /** What headers and columns may take in a message beside its event data. */
   messageOverheadBytes: 4 * MiB,
+  /** A compressed batch after decompression. It leaves room to send the plain batch in one message. */
+  decompressedBodyBytes: 19 * MiB,
   /** One append message between nodes carries records up to this size (or one larger record). */
   appendMessageBytes: 1 * MiB,
 

@@ -125,16 +125,3 @@ export function progressIn(payload: Uint8Array): Uint8Array[] {
   }
   return found;
 }
-
-/** The headers of those batches of an events record that have a stamp. */
-export function stampedBatches(payload: Uint8Array): BatchHeader[] {
-  const view = viewOf(payload);
-  const found: BatchHeader[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
-    const isStamped = view.getUint32(offset + 24, true) !== 0 || view.getUint32(offset + 28, true) !== 0;
-    const batch = isStamped ? readBatch(payload, offset) : undefined;
-    if (batch !== undefined) found.push(batch.header);
-    offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);
-  }
-  return found;
-}

@@ -4,5 +4,6 @@ export * from './event.js';
 export * from './glob.js';
 export * from './names.js';
 export * from './namespace-filter.js';
+export * from './plain-size.js';
 export * from './schedule.js';
 export { excerpt, shorten } from './text.js';

@@ -6,8 +6,9 @@ import {
   type NamespaceFilter,
   type NewEvent,
   NO_PRODUCER,
+  plainLengthOf,
 } from '../event/index.js';
-import type { Proposed } from '../machine/index.js';
+import { type Proposed, VERSION_4 } from '../machine/index.js';
 import {
   type AppendCommand,
   appendCommand,
@@ -28,8 +29,8 @@ import {
   type ValidationChanges,
 } from '../machine/stream/index.js';
 import { Arrivals } from '../raft-group/index.js';
-import { batchesOf, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { AggregateSnapshots } from './aggregate-snapshots.js';
+import { batchesOf, decompressBody, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { BatchLine } from './batch-line.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
@@ -223,7 +224,9 @@ export class Stream {
     batch: SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    const { body: sent, stamp = NO_PRODUCER, conditions = [], progress, schedule, isOwn = false } = batch;
+    const { stamp = NO_PRODUCER, conditions = [], progress, schedule, isOwn = false } = batch;
+    // A client may learn that version 4 is active before this node does.
+    const sent = this.options.activeVersion.current < VERSION_4 ? decompressBody(batch.body) : batch.body;
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
@@ -256,7 +259,7 @@ export class Stream {
   private lookInLine(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
-    return this.line.run(sent.body.byteLength, async () => {
+    return this.line.run(plainLengthOf(sent.body), async () => {
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
       if (isScheduled) await requireScheduling(this.options, this.startedMs, arrivedMs);

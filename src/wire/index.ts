@@ -1,5 +1,6 @@
 export * from './batch/batch-body.js';
 export * from './batch/batch-events.js';
+export { compressBody, decompressBody } from './batch/compressed-body.js';
 export * from './batch/gathered-events.js';
 export * from './batch/last-events.js';
 export * from './batch/packed-body.js';

@@ -6,6 +6,7 @@ import { type ClientContext, clientClosed } from '../connection/attempts.js';
 import { AnswerWatch } from './answer-watch.js';
 import { STOPPED, stoppedUnsent, tooLateToSend, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
+import { CompressionGate } from './compression-gate.js';
 import { LeaderNews } from './leader-news.js';
 import { LinkKeeper } from './link-keeper.js';
 import type { Numbering } from './numbering.js';
@@ -40,9 +41,8 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly news = new LeaderNews();
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
   private readonly pace: SendPace;
-  /**
-   * Batches have lost their numbers: nothing is sent before those in flight are answered, or it would overtake them.
-   */
+  private readonly compression: CompressionGate | undefined;
+  /** Batches lost their numbers. To keep the order, nothing is sent until those in flight are answered. */
   private awaitsAnswers = false;
   private pumpScheduled = false;
   /** Calls were given up since the last pump. */
@@ -58,6 +58,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.numbering = numberingOf(this.pending);
     const widest = this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
     this.pace = new SendPace(widest, context.timeoutMs);
+    this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
     this.keeper = new LinkKeeper({
       openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
       onReady: () => this.schedule(),
@@ -224,9 +225,11 @@ export class BatchSender implements ProduceLinkEvents {
       if (this.pending.hasWork) this.keeper.want();
       return;
     }
+    if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
     while (!this.awaitsAnswers && this.pending.inFlightCount < this.windowLeft && link.endedWith === undefined) {
       const batch = this.pending.sendNext(performance.now(), this.pace.answerMs);
       if (batch === undefined) return;
+      if (this.compression?.isOpen) batch.compress();
       link.send(batch, this.numbering.stamp(batch), this.answers.begin);
     }
   }

@@ -1,6 +1,6 @@
 import { counter, FlotillaError, LIMITS } from '../../base/index.js';
-import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
-import { type PackedBody, packBody, type proto } from '../../wire/index.js';
+import { type ConditionTerms, isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
+import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
 import { JointConditions } from './joint-conditions.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
@@ -77,6 +77,11 @@ export class Batch {
     return this.packedBody;
   }
 
+  /** Compresses its body if that is worthwhile. Deduplication treats both forms as the same batch. */
+  compress(): void {
+    if (!isCompressed(this.packed.body)) this.packedBody = compressBody(this.packed);
+  }
+
   /** All of its calls have some, or none has. Those of a single call keep the places by which a refusal names them. */
   get conditions(): readonly ConditionTerms[] {
     const own = this.calls[0]?.conditions ?? [];
@@ -85,7 +90,7 @@ export class Batch {
   }
 
   get lone(): boolean {
-    return this.packed.body.byteLength > LIMITS.clientLoneBatchBytes;
+    return plainLengthOf(this.packed.body) > LIMITS.clientLoneBatchBytes;
   }
 
   get waitingCalls(): PendingCall[] {

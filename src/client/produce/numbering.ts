@@ -1,4 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
+import { plainChecksumOf, plainLengthOf } from '../../event/index.js';
 import type { PackedBody, proto } from '../../wire/index.js';
 import type { Batch } from './batch.js';
 import type { PendingBatches } from './pending-batches.js';
@@ -136,5 +137,9 @@ function isBehind(one: BatchNumber | undefined, other: BatchNumber | undefined):
 }
 
 function isSame(one: PackedBody, other: PackedBody): boolean {
-  return one.count === other.count && one.checksum === other.checksum && one.body.byteLength === other.body.byteLength;
+  return (
+    one.count === other.count &&
+    plainChecksumOf(one.body, one.checksum) === plainChecksumOf(other.body, other.checksum) &&
+    plainLengthOf(one.body) === plainLengthOf(other.body)
+  );
 }

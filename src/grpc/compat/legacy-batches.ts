@@ -1,11 +1,25 @@
 import { present } from '../../base/index.js';
-import { BATCH_HEADER_BYTES, type Event, hasSchedules, readBatch, writeBatchHeader } from '../../event/index.js';
+import {
+  BATCH_HEADER_BYTES,
+  type Event,
+  hasSchedules,
+  isCompressed,
+  readBatch,
+  writeBatchHeader,
+} from '../../event/index.js';
 import type { ResponseStream } from '../../rpc/index.js';
-import { GatheredEvents, gatheredBodyOf, packGathered, type proto, withoutSchedules } from '../../wire/index.js';
+import {
+  decompressBody,
+  GatheredEvents,
+  gatheredBodyOf,
+  packGathered,
+  type proto,
+  withoutSchedules,
+} from '../../wire/index.js';
 
 type ReadStream = ResponseStream<proto.ReadResponse>;
 
-/** Removes the delivery times from packed events, because 0.1.0 clients reject a body that has them. */
+/** Decompresses packed events and removes their delivery times, because 0.1.0 clients support neither. */
 export function withLegacyBatches(stream: ReadStream): ReadStream {
   return {
     whenOpen: () => stream.whenOpen(),
@@ -22,9 +36,11 @@ function legacyContent(content: proto.ReadResponse['content']): proto.ReadRespon
 }
 
 function legacyBatch(bytes: Uint8Array): Uint8Array {
-  if (!hasSchedules(bytes.subarray(BATCH_HEADER_BYTES))) return bytes;
-  const { header, body: stored } = present(readBatch(bytes, 0), 'a read sends whole batches');
-  const { body, checksum } = withoutSchedules(stored, header.count);
+  const stored = bytes.subarray(BATCH_HEADER_BYTES);
+  if (!hasSchedules(stored) && !isCompressed(stored)) return bytes;
+  const { header } = present(readBatch(bytes, 0), 'a read sends whole batches');
+  const plain = decompressBody({ body: stored, count: header.count, checksum: header.bodyChecksum });
+  const { body, checksum } = hasSchedules(stored) ? withoutSchedules(plain.body, header.count) : plain;
   const batch = Buffer.concat([bytes.subarray(0, BATCH_HEADER_BYTES), body]);
   writeBatchHeader(batch, 0, { ...header, bodyLength: body.byteLength, bodyChecksum: checksum });
   return batch;

@@ -6,13 +6,7 @@ import {
   type LogIndex,
   type Term,
 } from '../../base/index.js';
-import {
-  type AppendCondition,
-  BATCH_HEADER_BYTES,
-  type LastEvent,
-  NO_PRODUCER,
-  type ProducerStamp,
-} from '../../event/index.js';
+import { type AppendCondition, BATCH_HEADER_BYTES, type LastEvent, NO_PRODUCER, type ProducerStamp, plainLengthOf } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command } from '../state-machine.js';
 import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';
@@ -244,6 +238,7 @@ export function appendCommand(
     kind: 'events',
     actor,
     payloadBytes: bytesOf(body.body) + bytesOf(progress?.payload) + bytesOf(schedule?.payload),
+    savedBytes: plainLengthOf(body.body) - body.body.byteLength,
     eventCount: body.count,
     body,
     stamp,

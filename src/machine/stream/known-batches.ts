@@ -31,7 +31,7 @@ export interface KnownBatch {
   readonly index: LogIndex;
   readonly term: Term;
   /**
-   * Length and CRC-32 of its encoded body: with the count, what tells it from another batch. A length of 0 where the
+   * Length and CRC-32 of its plain body: with the count, what tells it from another batch. A length of 0 where the
    * body is not what the producer has sent: then only the count does.
    */
   readonly bodyLength: number;

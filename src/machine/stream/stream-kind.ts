@@ -15,6 +15,8 @@ import {
   NO_PRODUCER,
   PROGRESS_FLAG,
   type ProducerStamp,
+  plainChecksumOf,
+  plainLengthOf,
   SCHEDULE_FLAG,
   writeBatchHeader,
 } from '../../event/index.js';
@@ -218,7 +220,11 @@ function decideSequence(
 
 function isSame(batch: KnownBatch, { count, body, checksum }: BatchBody): boolean {
   if (batch.bodyLength === 0) return batch.count === count;
-  return batch.count === count && batch.bodyLength === body.byteLength && batch.bodyChecksum === checksum;
+  return (
+    batch.count === count &&
+    batch.bodyLength === plainLengthOf(body) &&
+    batch.bodyChecksum === plainChecksumOf(body, checksum)
+  );
 }
 
 function refuse(code: ErrorCode, message: string): Decision {

@@ -1,4 +1,4 @@
-import { progressIn, schedulePartsIn } from '../../event/index.js';
+import { progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
 import { traitsOf, VERSION_4 } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
@@ -11,6 +11,7 @@ export function recordNeedsVersion4(record: Pick<CommittedRecord, 'kind' | 'payl
   const { kind, payload } = record;
   if (kind === 'events')
     return (
+      savedBytesIn(payload) > 0 ||
       schedulePartsIn(payload).length > 0 ||
       progressIn(payload).some((body) => decodeProgress(body).deferred !== undefined)
     );

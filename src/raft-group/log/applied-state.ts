@@ -1,6 +1,6 @@
 import { advanced, FlotillaError, type GroupId, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { MachineKind, StateMachine } from '../../machine/index.js';
-import type { Checkpoint, LogRecord } from '../../wire/index.js';
+import { type Checkpoint, type LogRecord, plainSizeOf } from '../../wire/index.js';
 import type { Inbox } from '../inbox.js';
 import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.js';
 import { IndexWaiters } from '../requests/waiters.js';
@@ -193,7 +193,7 @@ export class AppliedState<M extends StateMachine> {
     const { appliedIndex } = this;
     for (const record of records) {
       this.current.apply(record);
-      this.appliedBytes += record.bytes.byteLength;
+      this.appliedBytes += plainSizeOf(record);
     }
     advanced(appliedIndex, this.appliedIndex, 'applying committed records');
   }

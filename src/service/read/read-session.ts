@@ -1,8 +1,8 @@
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { type EventId, sizeOf } from '../../event/index.js';
+import { type EventId, sizeOf, plainLengthOf, BATCH_HEADER_BYTES } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import { inTurns, type Listener, type LogMatches, type Search, type Stream } from '../../stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { type LogRecord, plainSizeOf } from '../../wire/index.js';
 import type { SnapshotAccess } from '../derived/snapshot-access.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
@@ -308,7 +308,7 @@ export class ReadSession {
       const events = await inTurns(this.reader, eventsIn(range, found));
       return await this.chunks.addSingly(backwards ? events.reverse() : events, true);
     }
-    this.reader.hold(found.records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0));
+    this.reader.hold(found.records.reduce((sum, record) => sum + plainSizeOf(record), 0));
     for (const record of backwards ? found.records.toReversed() : found.records) await this.sendRecord(range, record);
   }
 
@@ -318,7 +318,7 @@ export class ReadSession {
     if (this.plan.backwards) batches.reverse();
     for (const batch of batches) {
       if (this.chunks.isDone) return;
-      this.worked += batch.bytes.byteLength;
+      this.worked += BATCH_HEADER_BYTES + plainLengthOf(batch.body);
       if (this.worked >= BYTES_AT_ONCE) {
         this.worked = 0;
         if (this.reader.isDue) await this.reader.next();

@@ -1,5 +1,5 @@
 import { assert, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { type LogRecord, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
 import type { Span } from './posting.js';
 
@@ -37,13 +37,15 @@ export class BackwardScan {
         assert(read.length > 0, 'a read returns at least one record');
         for (const record of read) {
           records.push(record);
-          bytes += record.bytes.byteLength;
+          bytes += plainSizeOf(record);
         }
       }
     } catch (error) {
       if (error instanceof FlotillaError && error.code === 'DATA_LOSS' && from < to) return undefined;
       throw error;
     }
+    // The log limits a read by its stored size, which compressed records exceed.
+    if (bytes > 2 * LIMITS.readChunkBytes && from < to) return undefined;
     if (bytes < LIMITS.readChunkBytes / 4) this.size = Math.max(this.size, 2 * records.length);
     return records;
   }

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
-import { isSamePlace, type LogRecord, type LogTail } from '../../wire/index.js';
+import { isSamePlace, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
 import { inTurns } from '../read-turns.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
@@ -276,7 +276,7 @@ export class EventIndex implements BudgetUser {
   private *adding({ active }: IndexTree, records: readonly LogRecord[]): Work<void> {
     for (const record of records) {
       yield* active.adding(record);
-      this.debtBytes = Math.max(0, this.debtBytes - record.bytes.byteLength);
+      this.debtBytes = Math.max(0, this.debtBytes - plainSizeOf(record));
       if (active.memoryBytes >= LIMITS.indexTableBytes) return;
     }
   }

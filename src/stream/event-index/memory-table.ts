@@ -1,5 +1,5 @@
 import { assert, ByteSink, ByteSource, firstWhere, type Work } from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
 import { compareKeyAt, keyAt, keyEnd, sortEntries } from './entries.js';
 import {
   type IndexPart,
@@ -70,7 +70,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
       if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
     }
     this.tail = tailAfter(record);
-    this.logBytes += record.bytes.byteLength;
+    this.logBytes += plainSizeOf(record);
   }
 
   *writing(writer: RunWriter): Work<void> {

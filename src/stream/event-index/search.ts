@@ -4,6 +4,7 @@ import { type LogRecord, namespacesIn } from '../../wire/index.js';
 import { type LogMatches, type Turns, UNDIVIDED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
+import { ForwardScan } from './forward-scan.js';
 import type { IndexTree } from './index-tree.js';
 import { keyRangesOf } from './keys.js';
 import type { Posting, Span } from './posting.js';
@@ -47,7 +48,7 @@ const COPIES_AT_ONCE = 32;
 export class Search {
   private readonly index: EventIndex;
   private readonly query: WindowQuery;
-  private readonly backwardScan: BackwardScan | undefined;
+  private readonly logScan: BackwardScan | ForwardScan;
   private readonly limits: { postings: number; names: number };
   private known: { readonly tree: IndexTree; readonly window: PostingWindow } | undefined;
   /** The bytes that may be scanned in vain before the index is tried. */
@@ -58,7 +59,7 @@ export class Search {
     const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, turns = UNDIVIDED } = options;
     this.index = index;
     this.query = { namespaces, ranges: keyRangesOf(namespaces), backwards, afterCounter, turns };
-    this.backwardScan = backwards ? new BackwardScan(index.log) : undefined;
+    this.logScan = backwards ? new BackwardScan(index.log) : new ForwardScan(index.log);
     this.limits = { postings: Math.min(FIRST_POSTINGS, limit + GROWTH), names: FIRST_NAMES };
     this.scanBudget = namespaces.prefixes.includes('') ? LIMITS.readChunkBytes : 0;
   }
@@ -139,8 +140,7 @@ export class Search {
   async scan(span: Span): Promise<LogMatches> {
     const { backwards, turns, namespaces } = this.query;
     await turns.reserve?.();
-    const records = await (this.backwardScan?.read(span) ??
-      this.index.log.read(logIndex(span.from), logIndex(span.to), LIMITS.readChunkBytes));
+    const records = await this.logScan.read(span);
     if (this.scanBudget > 0 && !this.isFollowing && !sampleMatches(records, namespaces))
       for (const { bytes } of records) this.scanBudget -= BYTES_PER_NAME + bytes.byteLength;
     const { index: through } = present(records.at(backwards ? 0 : -1), 'a read returns at least one record');

@@ -1,6 +1,27 @@
-import { actorId, counter, finish, LIMITS, present, readUint64, viewOf, type Work } from '../../base/index.js';
-import { decodeSchedule, dueMsOf, type Event, type EventId, SCHEDULE_BYTES, type Schedule } from '../../event/index.js';
-import { BodyCursor, malformed } from './body-cursor.js';
+import {
+  actorId,
+  counter,
+  FlotillaError,
+  finish,
+  LIMITS,
+  present,
+  readUint64,
+  viewOf,
+  type Work,
+} from '../../base/index.js';
+import {
+  COMPRESSED_PREFIX_BYTES,
+  decodeSchedule,
+  dueMsOf,
+  type Event,
+  type EventId,
+  isCompressed,
+  plainLengthOf,
+  SCHEDULE_BYTES,
+  type Schedule,
+} from '../../event/index.js';
+import { BodyCursor, binaryHeader, malformed } from './body-cursor.js';
+import { DataBlocks } from './data-blocks.js';
 
 /**
  * A batch's body is encoded once, where its events enter, and never again: the same bytes go over links, to disk, into
@@ -21,7 +42,8 @@ import { BodyCursor, malformed } from './body-cursor.js';
  *     8  content types    likewise
  *     9  metadata         array, per event nil or [key, value, key, value …]; nil where there is none
  *
- * If an event has a delivery time, an eleventh column follows: see src/event/schedule.ts.
+ * If an event has a delivery time, an eleventh column follows: see src/event/schedule.ts. A compressed body differs
+ * only in elements 0 and 5: see compressed-body.ts.
  *
  * Numbers inside a bin are little-endian. Metadata is sorted by key, by UTF-16 units. Every MessagePack value has its
  * shortest form, and nothing follows the array. So one batch has one encoding, and a digest of it is one of its events.
@@ -29,13 +51,27 @@ import { BodyCursor, malformed } from './body-cursor.js';
 export const BODY_VERSION = 1;
 export const BODY_COLUMNS = 10;
 export const PARENT_BYTES = 10;
+export const COMPRESSED_VERSION = 2;
+/** The array header and the version of a plain body. */
+export const PLAIN_PREFIX_BYTES = 2;
+/** Element 0 of a compressed body: its version, and the length and CRC-32 of the plain body. */
+export const SUMMARY_BYTES = 9;
+
+/** An encoded body on its way in: what the leader stamps a header onto. */
+export interface PackedBody {
+  readonly body: Uint8Array;
+  /** Number of events. */
+  readonly count: number;
+  /** CRC-32 of body. */
+  readonly checksum: number;
+}
 
 /** What a body holds, a column each; undefined where no event has any. */
 interface Columns {
   readonly namespaces: TextColumn;
   /** What all events' data measures, where it is the same; else where each begins and, behind the last, ends. */
   readonly lengths: number | Float64Array;
-  readonly data: Buffer;
+  readonly data: Buffer | DataBlocks;
   readonly parents: DataView | undefined;
   readonly types: TextColumn | undefined;
   readonly contentTypes: TextColumn | undefined;
@@ -80,9 +116,10 @@ export class BodyReader {
     return typeof lengths === 'number' ? lengths : offsetOf(lengths, position + 1) - offsetOf(lengths, position);
   }
 
-  /** A view, no copy. */
+  /** A view of the body, or of a block that is decompressed on first use. */
   dataOf(position: number): Uint8Array {
     const { data, lengths } = this.columns;
+    if (data instanceof DataBlocks) return data.read(offsetOf(lengths, position), this.dataLengthOf(position));
     // A third of the time that subarray takes, which is what decoding consists of.
     return new Uint8Array(data.buffer, data.byteOffset + offsetOf(lengths, position), this.dataLengthOf(position));
   }
@@ -152,8 +189,8 @@ function offsetOf(lengths: Columns['lengths'], position: number): number {
 }
 
 /**
- * Opens a body and checks its whole structure, so that no later read can fail. Throws INVALID_ARGUMENT, whatever the
- * bytes. What the columns say is the business of `checkPackedBody`, where a body enters.
+ * Opens a body and checks its whole structure, or throws INVALID_ARGUMENT. The values in the columns and the contents
+ * of compressed blocks are checked by `checkPackedBody` when a body enters the cluster.
  */
 export function openBody(body: Uint8Array): BodyReader {
   return finish(openingBody(body));
@@ -164,15 +201,14 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const cursor = new BodyCursor(body);
   const columns = cursor.array('it', BODY_COLUMNS + 1);
   if (columns < BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
-  const version = cursor.number('version');
-  if (version !== BODY_VERSION)
-    throw malformed(`it has version ${version}, but only version ${BODY_VERSION} is supported`);
+  readVersion(cursor);
   const count = cursor.number('count');
   if (count < 1 || count > LIMITS.eventsPerBatch)
     throw malformed(`it has ${count} events; expected 1 to ${LIMITS.eventsPerBatch}`);
   const namespaces = yield* readTexts(cursor, count, 'namespaces');
   const lengths = readLengths(cursor, count);
-  const data = cursor.binary('data');
+  const column = cursor.binary('data');
+  const data = isCompressed(body) ? openBlocks(body, column, offsetOf(lengths, count)) : column;
   if (data.byteLength !== offsetOf(lengths, count))
     throw malformed(`it has ${data.byteLength} bytes of data, but the lengths add up to ${offsetOf(lengths, count)}`);
   const parents = cursor.skipNil() ? undefined : readParents(cursor, count);
@@ -182,6 +218,44 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const schedules = columns > BODY_COLUMNS ? readSchedules(cursor, count) : undefined;
   cursor.end();
   return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata, schedules });
+}
+
+function readVersion(cursor: BodyCursor): void {
+  if (cursor.nextIsBinary()) {
+    const summary = cursor.binary('version');
+    if (summary.byteLength === SUMMARY_BYTES && summary[0] === COMPRESSED_VERSION) return;
+    throw malformed(`it is compressed, but not with version ${COMPRESSED_VERSION}`);
+  }
+  const version = cursor.number('version');
+  if (version !== BODY_VERSION)
+    throw malformed(`it has version ${version}, but only version ${BODY_VERSION} is supported`);
+}
+
+/** Checks the declared size, which memory budgets rely on, before anything is decompressed. */
+function openBlocks(body: Uint8Array, column: Buffer, dataBytes: number): DataBlocks {
+  const encodedSize = (length: number): number => binaryHeader(length).byteLength + length;
+  const otherBytes = body.byteLength - COMPRESSED_PREFIX_BYTES - encodedSize(column.byteLength);
+  const length = PLAIN_PREFIX_BYTES + otherBytes + encodedSize(dataBytes);
+  if (length > LIMITS.decompressedBodyBytes)
+    throw new FlotillaError(
+      'MESSAGE_TOO_LARGE',
+      `packed.body: ${length} bytes after decompression exceed the limit of ${LIMITS.decompressedBodyBytes}; ` +
+        'send fewer events at a time',
+    );
+  if (length !== plainLengthOf(body))
+    throw malformed(`it has ${length} bytes after decompression, but declares ${plainLengthOf(body)}`);
+  if (length <= body.byteLength) throw malformed('compression did not make it smaller; send it uncompressed');
+  return new DataBlocks(column, dataBytes);
+}
+
+/** A view of the data column of a checked body. The other columns are not decoded. */
+export function dataColumnIn(body: Uint8Array): Buffer {
+  const cursor = cursorAtNamespaces(body);
+  for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--) cursor.skipText('namespaces');
+  if (!cursor.skipNil()) cursor.binary('index of namespaces');
+  if (cursor.nextIsBinary()) cursor.binary('data lengths');
+  else cursor.number('data lengths');
+  return cursor.binary('data');
 }
 
 /** The first `limit` distinct namespaces of a checked body. The rest of the body is not decoded. */
@@ -202,7 +276,7 @@ export function isNameless(body: Uint8Array): boolean {
 function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   const cursor = new BodyCursor(body);
   cursor.array('it', BODY_COLUMNS + 1);
-  cursor.number('version');
+  readVersion(cursor);
   cursor.number('count');
   return cursor;
 }

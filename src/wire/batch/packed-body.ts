@@ -17,18 +17,12 @@ import {
   type BodyReader,
   openingBody,
   PARENT_BYTES,
+  type PackedBody,
   type TextColumn,
 } from './batch-body.js';
-import { malformed } from './body-cursor.js';
-
-/** An encoded body on its way in: what the leader stamps a header onto. */
-export interface PackedBody {
-  readonly body: Uint8Array;
-  /** Number of events. */
-  readonly count: number;
-  /** CRC-32 of body. */
-  readonly checksum: number;
-}
+import { binaryHeader, malformed } from './body-cursor.js';
+import { checkingBlocks } from './compressed-body.js';
+import { DataBlocks } from './data-blocks.js';
 
 /** Encodes a batch of 1 to 65,536 events that have passed `checkNewEvent`. Each event's data is copied once. */
 export function packBody(events: readonly NewEvent[]): PackedBody {
@@ -105,13 +99,6 @@ const NO_OPTIONAL_COLUMNS = new Uint8Array([NIL, NIL, NIL, NIL]);
 function packElements(elements: readonly unknown[]): Uint8Array {
   assert(elements.length < 16, 'the header of a short array is one byte');
   return packr.pack(elements).subarray(1);
-}
-
-/** What stands before `length` bytes. */
-function binaryHeader(length: number): Uint8Array {
-  if (length < 2 ** 8) return new Uint8Array([0xc4, length]);
-  if (length < 2 ** 16) return new Uint8Array([0xc5, length >>> 8, length & 0xff]);
-  return new Uint8Array([0xc6, length >>> 24, (length >>> 16) & 0xff, (length >>> 8) & 0xff, length & 0xff]);
 }
 
 /** Texts of which most are alike: each distinct one once, in the order of first appearance, and an index per event. */
@@ -224,7 +211,7 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   const reader = yield* openingBody(body);
   if (reader.count !== count)
     throw invalidArgument(`packed.count: it is ${count}, but the body has ${reader.count} events`);
-  const { namespaces, types, contentTypes, parents, metadata, schedules } = reader.columns;
+  const { namespaces, data, types, contentTypes, parents, metadata, schedules } = reader.columns;
   yield* checkTexts(namespaces, count, 'namespaces');
   yield* checkNamespaces(reader);
   checkData(reader, limits);
@@ -234,6 +221,7 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   if (schedules !== undefined) yield* checkSchedules(reader);
   if (metadata !== undefined) yield* checkMetadata(metadata);
   if (types !== undefined || contentTypes !== undefined || metadata !== undefined) yield* checkEachAttributes(reader);
+  if (data instanceof DataBlocks) yield* checkingBlocks({ body, count, checksum }, data);
 }
 
 function* checkNamespaces(reader: BodyReader): Work<void> {

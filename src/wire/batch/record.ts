@@ -12,7 +12,7 @@ import {
   viewOf,
   writeUint64,
 } from '../../base/index.js';
-import { readBatch, type StoredBatch } from '../../event/index.js';
+import { readBatch, type StoredBatch, savedBytesIn } from '../../event/index.js';
 import { type RecordKind, recordKindOf, traitsOf } from '../../machine/index.js';
 import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js';
 
@@ -218,6 +218,11 @@ export function follows(tail: LogTail, record: RecordHeader): boolean {
     record.firstCounter === tail.nextCounter &&
     (record.timeMs >= tail.timeMs || record.kind === 'log-time')
   );
+}
+
+/** The size that a record would have without compression. Use it to budget the memory and work of decoding. */
+export function plainSizeOf({ kind, bytes, payload }: LogRecord): number {
+  return bytes.byteLength + (kind === 'events' ? savedBytesIn(payload) : 0);
 }
 
 /** The batches of events in a record, in order. */

@@ -1,4 +1,5 @@
 /** The clients and command lines of the releases, built from git history, against a node of this checkout. */
+
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -6,6 +7,8 @@ import { test } from 'node:test';
 import { JsonKeys } from '../../../scripts/compat/json-keys.js';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import { missingFrom, recordedList, releases } from '../../../scripts/compat/records.js';
+import { isCompressed } from '../../../src/event/index.js';
+import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
 import { releaseBuild, releasedClient } from './release-build.js';
@@ -49,6 +52,9 @@ for (const release of releases()) {
         delayMs: 20,
       }));
       await cluster.client().append(later);
+      const large = { namespace: '/large', data: 'text '.repeat(5000) };
+      for (const delayMs of [0, 20]) await cluster.client({ compression: true }).append([large, { ...large, delayMs }]);
+      assert.equal((await batchesFrom(cluster.node(1))).filter(({ body }) => isCompressed(body)).length, 2);
       for (const options of [{}, { backwards: true }, { glob: '/later/7' }, { glob: '/later/1*' }, { last: 100 }]) {
         const expected = (await toArray(cluster.client().read(options))).map((event) => event.toJSON());
         assert.deepEqual(

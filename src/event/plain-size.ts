@@ -1,0 +1,69 @@
+import { BATCH_HEADER_BYTES, type BatchHeader, readBatch, type StoredBatch } from './batch-header.js';
+
+/*
+ * A compressed body starts with the length and CRC-32 of the plain body that it stands for. Their positions are fixed,
+ * so that memory budgets and deduplication need no decoding. See docs/internals/formats.md.
+ */
+export const PLAIN_LENGTH_OFFSET = 4;
+export const PLAIN_CHECKSUM_OFFSET = 8;
+export const COMPRESSED_PREFIX_BYTES = 12;
+/** The MessagePack header of a short binary. A plain body has its version number here. */
+const BINARY = 0xc4;
+
+/** Offsets in a batch header. */
+const COUNT_OFFSET = 4;
+const PRODUCER_OFFSET = 24;
+const BODY_LENGTH_OFFSET = 44;
+
+export function isCompressed(body: Uint8Array): boolean {
+  return body[1] === BINARY && body.byteLength >= COMPRESSED_PREFIX_BYTES;
+}
+
+/** The length of a body after decompression. */
+export function plainLengthOf(body: Uint8Array): number {
+  return isCompressed(body) ? uint32At(body, PLAIN_LENGTH_OFFSET) : body.byteLength;
+}
+
+/** The CRC-32 of a body after decompression. `checksum` is that of the body as it is. */
+export function plainChecksumOf(body: Uint8Array, checksum: number): number {
+  return isCompressed(body) ? uint32At(body, PLAIN_CHECKSUM_OFFSET) : checksum;
+}
+
+/** The bytes that compression saves in an events record. It is positive if any batch is compressed. */
+export function savedBytesIn(payload: Uint8Array): number {
+  let saved = 0;
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+    const bodyAt = offset + BATCH_HEADER_BYTES;
+    const length = uint32At(payload, offset + BODY_LENGTH_OFFSET);
+    if (payload[bodyAt + 1] === BINARY && uint32At(payload, offset + COUNT_OFFSET) > 0)
+      saved += uint32At(payload, bodyAt + PLAIN_LENGTH_OFFSET) - length;
+    offset = bodyAt + length;
+  }
+  return saved;
+}
+
+/**
+ * The headers of the stamped batches in an events record, with the length and checksum of their plain bodies. A retry
+ * is therefore recognized whether or not it is compressed.
+ */
+export function stampedBatches(payload: Uint8Array): BatchHeader[] {
+  const found: BatchHeader[] = [];
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+    const producerAt = offset + PRODUCER_OFFSET;
+    const isStamped = uint32At(payload, producerAt) !== 0 || uint32At(payload, producerAt + 4) !== 0;
+    const batch = isStamped ? readBatch(payload, offset) : undefined;
+    if (batch !== undefined) found.push(plainHeaderOf(batch));
+    offset += BATCH_HEADER_BYTES + uint32At(payload, offset + BODY_LENGTH_OFFSET);
+  }
+  return found;
+}
+
+function plainHeaderOf({ header, body }: StoredBatch): BatchHeader {
+  if (!isCompressed(body)) return header;
+  return { ...header, bodyLength: plainLengthOf(body), bodyChecksum: plainChecksumOf(body, header.bodyChecksum) };
+}
+
+function uint32At(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
+  return low + (bytes[at + 3] ?? 0) * 2 ** 24;
+}

@@ -1,0 +1,82 @@
+import { crc32 } from 'node:zlib';
+import { assert, LIMITS, messageOf, type Work } from '../../base/index.js';
+import {
+  COMPRESSED_PREFIX_BYTES,
+  isCompressed,
+  PLAIN_CHECKSUM_OFFSET,
+  PLAIN_LENGTH_OFFSET,
+  plainChecksumOf,
+} from '../../event/index.js';
+import {
+  BODY_VERSION,
+  COMPRESSED_VERSION,
+  dataColumnIn,
+  openBody,
+  type PackedBody,
+  PLAIN_PREFIX_BYTES,
+  SUMMARY_BYTES,
+} from './batch-body.js';
+import { binaryHeader, malformed } from './body-cursor.js';
+import { compressData, DataBlocks } from './data-blocks.js';
+
+/** Less data than this does not repay the fixed cost of the codec. */
+const DATA_BYTES_MIN = 2048;
+/** A body stays plain unless it shrinks to this share of its size. */
+const SHARE_MAX = 7 / 8;
+
+/** Compresses the data column of a plain body. Returns its argument if that would save too little. */
+export function compressBody(plain: PackedBody): PackedBody {
+  const { byteLength } = plain.body;
+  if (byteLength < DATA_BYTES_MIN || byteLength > LIMITS.decompressedBodyBytes) return plain;
+  const data = dataColumnIn(plain.body);
+  const pieces = data.byteLength < DATA_BYTES_MIN ? undefined : compressData(data, SHARE_MAX);
+  if (pieces === undefined) return plain;
+  const prefix = Buffer.allocUnsafe(COMPRESSED_PREFIX_BYTES);
+  prefix.set([plain.body[0] ?? 0, ...binaryHeader(SUMMARY_BYTES), COMPRESSED_VERSION]);
+  prefix.writeUInt32LE(byteLength, PLAIN_LENGTH_OFFSET);
+  prefix.writeUInt32LE(plain.checksum, PLAIN_CHECKSUM_OFFSET);
+  const [front, back] = columnsAround(plain.body.subarray(PLAIN_PREFIX_BYTES), data);
+  const dataHeader = binaryHeader(pieces.reduce((sum, piece) => sum + piece.byteLength, 0));
+  const body = Buffer.concat([prefix, front, dataHeader, ...pieces, back]);
+  return body.byteLength > SHARE_MAX * byteLength ? plain : { body, count: plain.count, checksum: crc32(body) };
+}
+
+/** Restores the exact bytes that a checked body had before {@link compressBody}. */
+export function decompressBody(packed: PackedBody): PackedBody {
+  const { body, count, checksum } = packed;
+  if (!isCompressed(body)) return packed;
+  const { data } = openBody(body).columns;
+  assert(data instanceof DataBlocks, 'a compressed body has blocks');
+  return { body: Buffer.concat([...plainPieces(body, data)]), count, checksum: plainChecksumOf(body, checksum) };
+}
+
+/** Decompresses one block at a time. Throws INVALID_ARGUMENT unless the result has the declared checksum. */
+export function* checkingBlocks({ body, checksum }: PackedBody, blocks: DataBlocks): Work<void> {
+  let actual = 0;
+  try {
+    for (const piece of plainPieces(body, blocks)) {
+      actual = crc32(piece, actual);
+      yield;
+    }
+  } catch (error) {
+    throw malformed(messageOf(error));
+  }
+  const declared = plainChecksumOf(body, checksum);
+  if (actual !== declared) throw malformed(`its CRC-32 after decompression is ${actual}, but it declares ${declared}`);
+}
+
+function* plainPieces(body: Uint8Array, blocks: DataBlocks): Generator<Uint8Array, void, void> {
+  const [front, back] = columnsAround(body.subarray(COMPRESSED_PREFIX_BYTES), blocks.column);
+  yield Buffer.from([body[0] ?? 0, BODY_VERSION]);
+  yield front;
+  yield binaryHeader(blocks.byteLength);
+  for (let index = 0; index < blocks.count; index++) yield blocks.decompress(index);
+  yield back;
+}
+
+/** The bytes before and after the data column, which is a view of `columns`. */
+function columnsAround(columns: Uint8Array, data: Uint8Array): [front: Uint8Array, back: Uint8Array] {
+  const start = data.byteOffset - columns.byteOffset;
+  const front = columns.subarray(0, start - binaryHeader(data.byteLength).byteLength);
+  return [front, columns.subarray(start + data.byteLength)];
+}

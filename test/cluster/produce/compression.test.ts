@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { dirname, join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { crc32 } from 'node:zlib';
+import type { Event, FlotillaClient } from '../../../src/client/index.js';
+import { isCompressed } from '../../../src/event/index.js';
+import { compressBody, type PackedBody, packBody, type proto } from '../../../src/wire/index.js';
+import { Receiver } from '../../support/clients/receiver.js';
+import { batchesFrom } from '../../support/clients/stored-batches.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { flotilla } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+
+const cluster = await Cluster.plan({ args: ['--webhook-allow', '127.0.0.1/32'] });
+const CALL = { timeoutMs: 20_000 };
+
+/** Half of the events share a namespace and are read from the log. The index copies the others. */
+const EVENTS = Array.from({ length: 200 }, (_, n) => ({
+  namespace: n % 2 === 0 ? '/bulk' : `/orders/${n % 50}`,
+  data: JSON.stringify({ n, note: `note ${n} `.repeat(n === 100 ? 5000 : 40) }),
+}));
+const dataOf = (events: readonly { data: string }[]): string[] => events.map(({ data }) => data);
+const ALL = dataOf(EVENTS);
+const SEVENTH = dataOf(EVENTS.filter(({ namespace }) => namespace === '/orders/7'));
+const dataOfLines = (text: string): string[] =>
+  text
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line).data);
+const client = cluster.client({ compression: true });
+let ids: string[] = [];
+
+async function textsOf(events: AsyncIterable<Event>): Promise<string[]> {
+  const texts: string[] = [];
+  for await (const event of events) texts.push(event.text());
+  return texts;
+}
+
+async function newStream(stream: string): Promise<FlotillaClient> {
+  await client.createStream(stream);
+  return cluster.client({ stream, compression: true });
+}
+
+async function areCompressed(stream: string, node = cluster.node(1)): Promise<boolean[]> {
+  return (await batchesFrom(node, stream)).map(({ body }) => isCompressed(body));
+}
+
+async function appendAt(actor: number, stream: string, packed: PackedBody, producer?: proto.ProducerStamp) {
+  const raw = cluster.node(actor).connect();
+  const request = { stream, events: [], packed, producer, conditions: [] };
+  return (await raw.unary('append', request, CALL).finally(() => raw.close())).receipt?.firstId;
+}
+
+const bodyOf = (count: number, fill = 'text'): PackedBody =>
+  packBody(Array.from({ length: count }, () => ({ namespace: '/a', data: Buffer.alloc(10_000, fill) })));
+
+before(async () => {
+  await cluster.start();
+  for (const node of cluster.nodes)
+    await until('version 4 is active', async () => (await node.clusterStatus()).activeVersion >= 4);
+  ids = (await client.append(EVENTS)).ids();
+});
+after(() => cluster.close());
+
+test('every replica serves the first batch of a client compressed', async () => {
+  for (const node of cluster.nodes) assert.deepEqual(await areCompressed('default', node), [true]);
+});
+
+test('reads, filters and gets return the original data', async () => {
+  assert.deepEqual(await textsOf(cluster.client().read()), ALL);
+  assert.deepEqual(await textsOf(client.read({ backwards: true })), ALL.toReversed());
+  assert.deepEqual(await textsOf(client.read({ startAfter: ids[98], limit: 3 })), ALL.slice(99, 102));
+  assert.deepEqual(await textsOf(client.read({ glob: '/orders/7' })), SEVENTH);
+  assert.deepEqual(await textsOf(client.read({ glob: '/bulk', latest: true })), [ALL[198]]);
+  assert.deepEqual(await textsOf(client.read({ where: ['data.n >= 150'] })), ALL.slice(150));
+  assert.deepEqual(await Promise.all(ids.map(async (id) => (await client.get(id))?.text())), ALL);
+});
+
+test('plain gRPC and HTTP readers get plain events', async () => {
+  assert.deepEqual(dataOf(await cluster.node(2).dump()), ALL);
+  assert.deepEqual(dataOfLines((await cluster.node(2).http('/v1/streams/default/events'))?.text ?? ''), ALL);
+});
+
+test('consumer groups and webhooks receive compressed events, also scheduled ones', async (t) => {
+  const jobs = await newStream('jobs');
+  const receiver = await Receiver.start();
+  t.after(() => receiver.stop());
+  await jobs.webhook('hook').create({ url: receiver.url, glob: '/orders/7' });
+  await jobs.append(EVENTS.map((event, n) => (n < 100 ? event : { ...event, delayMs: 50 })));
+  assert.deepEqual(await areCompressed('jobs'), [true]);
+  const delivered: string[] = [];
+  for await (const { event } of jobs.group('all')) if (delivered.push(event.text()) === ALL.length) break;
+  assert.deepEqual(delivered.toSorted(), ALL.toSorted());
+  await until('the webhook has its events', () => receiver.requests.length >= SEVENTH.length);
+  assert.deepEqual(
+    receiver.requests.map(({ body }) => JSON.parse(body).data),
+    SEVENTH,
+  );
+});
+
+test('schemas and conditions apply to compressed batches', async () => {
+  const checked = await newStream('checked');
+  await checked.setStream({ schemas: { '/**': { properties: { n: { maximum: 198 } } } } });
+  await assert.rejects(checked.append(EVENTS), { code: 'SCHEMA_VIOLATION', message: /events\[199\]/ });
+  const appendOnce = () => checked.append(EVENTS.slice(0, 199), { expectNone: { glob: '/bulk' } });
+  await appendOnce();
+  await assert.rejects(appendOnce(), { code: 'CONDITION_FAILED' });
+  assert.deepEqual(await areCompressed('checked'), [true]);
+  await checked.setStream({ deadLetters: true });
+  await checked.append(EVENTS);
+  assert.deepEqual(await textsOf(checked.read({ glob: '/$dead/**' })), [ALL[199]]);
+});
+
+test('a retry is deduplicated whether or not it is compressed', async () => {
+  await (await newStream('retried')).produce({ namespace: '/a' });
+  const [plain, compressed] = [bodyOf(3), compressBody(bodyOf(3))];
+  const stamp = { producerId: 7, epoch: 1, incarnation: '', firstSentMsAgo: 0, bornAfter: 0 };
+  const send = (actor: number, sequence: number, body: PackedBody) =>
+    appendAt(actor, 'retried', body, { ...stamp, sequence });
+  assert.equal(await send(1, 1, plain), await send(2, 1, compressed));
+  assert.equal(await send(2, 2, compressed), await send(3, 2, plain));
+  await assert.rejects(send(1, 2, compressBody(bodyOf(3, 'else'))), { code: 'SEQUENCE_REUSED' });
+  assert.deepEqual(await areCompressed('retried'), [false, false, true]);
+});
+
+test('a corrupt block is refused in small and large batches, and nothing is appended', async () => {
+  const reader = await newStream('refused');
+  await reader.produce({ namespace: '/first' });
+  for (const count of [3, 500]) {
+    const valid = compressBody(bodyOf(count));
+    const body = Buffer.from(valid.body).fill(0xff, valid.body.length - 12, valid.body.length - 4);
+    const corrupt = { body, count, checksum: crc32(body) };
+    await assert.rejects(appendAt(1, 'refused', corrupt), { code: 'INVALID_ARGUMENT', message: /compress/ });
+    await appendAt(1, 'refused', valid);
+  }
+  assert.deepEqual(await textsOf(reader.read({ glob: '/a' })), Array(503).fill('text'.repeat(2500)));
+});
+
+test('backup, restore, dump and salvage keep compressed events', async () => {
+  const backup = join(dirname(cluster.dataDir), 'backup');
+  for (const args of [
+    ['backup', backup],
+    ['restore', backup, '--into', 'restored'],
+  ]) {
+    const { code, stderr } = await cluster.command(cluster.node(1), args);
+    assert.equal(code, 0, stderr);
+  }
+  assert.deepEqual(await areCompressed('restored'), [true]);
+  assert.deepEqual(await textsOf(cluster.client({ stream: 'restored' }).read()), ALL);
+  await cluster.node(3).kill('SIGTERM');
+  for (const command of ['dump', 'salvage']) {
+    const { code, stdout, stderr } = await flotilla([command, '-d', cluster.dataDir, '-A', '3', '--stream', 'default']);
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(dataOfLines(stdout), ALL);
+  }
+});
