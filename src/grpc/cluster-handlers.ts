@@ -21,6 +21,7 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
       return {
         members: members.map(({ actor: actorId, address }) => ({ actorId, address })),
         highestVersion: SPOKEN_VERSIONS.highest,
+        activeVersion: await cluster.activeVersion(caller),
       };
     },
     getStatus: async (request, { caller }) => {

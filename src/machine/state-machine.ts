@@ -19,6 +19,8 @@ export interface Command {
   /** The node that took it in. */
   readonly actor: ActorId;
   readonly payloadBytes: number;
+  /** The bytes that compression saves. They count towards the size limit of an entry. */
+  readonly savedBytes?: number;
   readonly eventCount: number;
   /** Nothing is looked up for it: it is appended whatever the state is. */
   readonly isUnconditional?: boolean;

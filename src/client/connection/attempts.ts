@@ -17,6 +17,7 @@ export interface ClientContext {
   readonly stream: string;
   readonly incarnation: IncarnationPin;
   readonly followLeader: boolean;
+  readonly compression?: boolean;
   readonly deprecated?: DeprecatedClientOptions;
   /** A call fails after this time without getting any further … */
   readonly timeoutMs: number;

@@ -147,7 +147,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     let bytes = 0;
     let events = 0;
     for (let next: Proposal<C> | undefined = first; next !== undefined; next = queue.next()) {
-      bytes += next.command.payloadBytes;
+      bytes += next.command.payloadBytes + (next.command.savedBytes ?? 0);
       // Empty events take almost no bytes, but indexing a record needs memory for each of its events.
       events += next.command.eventCount;
       const isFull = bytes > LIMITS.entryBytes || events > LIMITS.eventsPerBatch;

@@ -85,6 +85,12 @@ export class ClusterUseCases {
     return this.view().members;
   }
 
+  /** The active cluster version, which tells a client whether it may compress batches. */
+  async activeVersion(caller: Caller): Promise<number> {
+    requireAnyPermission(uncounted(caller));
+    return this.view().cluster?.state.activeVersion ?? 0;
+  }
+
   /** This node's own row, and unless only that is wanted, what the others say of theirs. */
   async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
     // Other nodes ask only for that, for a call that was counted where it came in.

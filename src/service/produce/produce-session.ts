@@ -1,3 +1,4 @@
+import { plainLengthOf } from '../../event/index.js';
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
@@ -171,7 +172,7 @@ export class ProduceSession {
   private async append(stream: Stream, requestId: string, batch: SubmittedBatch): Promise<void> {
     const { body } = batch;
     this.openBatches++;
-    this.openBytes += body.body.byteLength;
+    this.openBytes += plainLengthOf(body.body);
     this.owed.begin();
     try {
       const place = await this.options.intake.propose(this.options.caller, stream, batch);
@@ -183,7 +184,7 @@ export class ProduceSession {
         this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
     } finally {
-      this.hasSettled(body.body.byteLength);
+      this.hasSettled(plainLengthOf(body.body));
     }
   }
 

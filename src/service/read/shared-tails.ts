@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import { inTurns, type Stream, selected } from '../../stream/index.js';
-import type { Filter } from '../../wire/index.js';
+import { type Filter, plainSizeOf } from '../../wire/index.js';
 import type { Reader } from './reading.js';
 
 /** What a filter selects of some consecutive records. All tails get the same array, so a door can encode it once. */
@@ -111,7 +111,7 @@ export class FanOut {
     const starts = [...this.steps.keys(), this.head.index].filter((start) => start > from);
     const end = Math.min(group.commitIndex + 1, ...starts);
     const records = await group.read(from, logIndex(end - 1), LIMITS.readResponseBytes);
-    const recordBytes = records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+    const recordBytes = records.reduce((sum, record) => sum + plainSizeOf(record), 0);
     const count = records.reduce((sum, { eventCount }) => sum + eventCount, 0);
     if (recordBytes > 2 * LIMITS.readResponseBytes || count > LIMITS.sharedTailEvents) return undefined;
     reader.hold(recordBytes);

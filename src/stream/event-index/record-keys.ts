@@ -1,5 +1,5 @@
 import { type ByteSink, firstWhere, present, type Work } from '../../base/index.js';
-import { batchesOf, type LogRecord, openingStoredBatch } from '../../wire/index.js';
+import { batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../wire/index.js';
 import { appendChecksum } from './block.js';
 import { copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.js';
 import { counterKey, KEY_KINDS, keyOf } from './keys.js';
@@ -88,7 +88,7 @@ export class RecordKeys {
         yield;
       }
     }
-    const mayCopy = this.eventBytes <= record.bytes.byteLength + GROWTH_BYTES * record.eventCount;
+    const mayCopy = this.eventBytes <= plainSizeOf(record) + GROWTH_BYTES * record.eventCount;
     const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
     let copied = 0;
     for (const entry of keys) {

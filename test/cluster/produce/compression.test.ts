@@ -102,7 +102,7 @@ test('schemas and conditions apply to compressed batches', async () => {
   const checked = await newStream('checked');
   await checked.setStream({ schemas: { '/**': { properties: { n: { maximum: 198 } } } } });
   await assert.rejects(checked.append(EVENTS), { code: 'SCHEMA_VIOLATION', message: /events\[199\]/ });
-  const appendOnce = () => checked.append(EVENTS.slice(0, 199), { expectNone: { glob: '/bulk' } });
+  const appendOnce = () => checked.append(EVENTS.slice(0, 199), { expectNone: '/bulk' });
   await appendOnce();
   await assert.rejects(appendOnce(), { code: 'CONDITION_FAILED' });
   assert.deepEqual(await areCompressed('checked'), [true]);
@@ -133,7 +133,7 @@ test('a corrupt block is refused in small and large batches, and nothing is appe
     await assert.rejects(appendAt(1, 'refused', corrupt), { code: 'INVALID_ARGUMENT', message: /compress/ });
     await appendAt(1, 'refused', valid);
   }
-  assert.deepEqual(await textsOf(reader.read({ glob: '/a' })), Array(503).fill('text'.repeat(2500)));
+  assert.deepEqual(await textsOf(reader.read({ glob: '/a' })), new Array(503).fill('text'.repeat(2500)));
 });
 
 test('backup, restore, dump and salvage keep compressed events', async () => {

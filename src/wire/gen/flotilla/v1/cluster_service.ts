@@ -21,6 +21,7 @@ export interface ListMembersRequest {
 export interface ListMembersResponse {
   members: MemberAddress[];
   highestVersion: number;
+  activeVersion: number;
 }
 
 export interface MemberAddress {
@@ -153,7 +154,7 @@ export const ListMembersRequest: MessageFns<ListMembersRequest> = {
 };
 
 function createBaseListMembersResponse(): ListMembersResponse {
-  return { members: [], highestVersion: 0 };
+  return { members: [], highestVersion: 0, activeVersion: 0 };
 }
 
 export const ListMembersResponse: MessageFns<ListMembersResponse> = {
@@ -163,6 +164,9 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
     }
     if (message.highestVersion !== 0) {
       writer.uint32(16).uint32(message.highestVersion);
+    }
+    if (message.activeVersion !== 0) {
+      writer.uint32(24).uint32(message.activeVersion);
     }
     return writer;
   },
@@ -194,6 +198,14 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
             }
 
             message.highestVersion = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.activeVersion = reader.uint32();
             continue;
           }
         }
