@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
+import { type Event, type StoredBatch, sizeOf, plainLengthOf } from '../../event/index.js';
 import { inTurns, type Turns } from '../../stream/index.js';
 import {
   type EncodedEvents,
@@ -90,7 +90,7 @@ export class ReadChunks {
   add(batch: StoredBatch, selection: Selection): Promise<void> | undefined {
     if (selection === 'none') return undefined;
     const whole = selection === 'all' && batch.header.count <= this.remaining;
-    const isPacked = this.plan.packed && batch.bytes.byteLength <= LIMITS.readWholeBatchBytes;
+    const isPacked = this.plan.packed && plainLengthOf(batch.body) <= LIMITS.readWholeBatchBytes;
     return whole && isPacked ? this.addBatch(batch) : this.addEvents(batch, selection);
   }
 
@@ -99,7 +99,8 @@ export class ReadChunks {
     if (before !== undefined) return before.then(() => this.addBatch(batch));
     this.collected.batches.push(batch.bytes);
     const { baseCounter, count } = batch.header;
-    this.added(count, batch.bytes.byteLength, this.plan.backwards ? baseCounter : baseCounter + count - 1);
+    const savedBytes = plainLengthOf(batch.body) - batch.body.byteLength;
+    this.added(count, batch.bytes.byteLength, this.plan.backwards ? baseCounter : baseCounter + count - 1, savedBytes);
     return this.isFull ? this.deliver() : undefined;
   }
 
