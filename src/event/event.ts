@@ -1,5 +1,5 @@
 import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { checkNamespace } from './names.js';
+import { namespaceProblem } from './names.js';
 import { checkSchedule, type Schedule } from './schedule.js';
 import { excerpt, utf8Length } from './text.js';
 
@@ -82,8 +82,9 @@ export interface EventLimits {
  * without a namespace is for its stream to say.
  */
 export function checkNewEvent(event: NewEvent, limits: EventLimits, field: string): void {
-  if (event.namespace !== '') checkNamespace(event.namespace, `${field}.namespace`);
-  checkDataSize(event.data.byteLength, limits, field);
+  const problem = event.namespace === '' ? undefined : namespaceProblem(event.namespace);
+  if (problem !== undefined) throw invalidArgument(`${field}.namespace: ${problem}`);
+  checkDataSize(event.data.length, limits, field);
   checkAttributes(event, field);
   checkSchedule(event, field);
 }
@@ -125,7 +126,7 @@ function textLength(text: string, field: string, part: string): number {
 
 /** What an event's texts and data take, about. */
 export function sizeOf({ data, namespace, type = '', contentType = '', metadata }: NewEvent): number {
-  let bytes = data.byteLength + namespace.length + type.length + contentType.length;
+  let bytes = data.length + namespace.length + type.length + contentType.length;
   if (metadata !== undefined) for (const [key, value] of metadata) bytes += key.length + value.length;
   return bytes;
 }

@@ -177,6 +177,13 @@ function dataOf(data: string | Uint8Array | undefined, field: string): Uint8Arra
 
 function metadataOf(metadata: EventInput['metadata']): ReadonlyMap<string, string> | undefined {
   if (metadata === undefined) return undefined;
-  const map = metadata instanceof Map ? metadata : new Map(Object.entries(metadata));
+  const map = metadata instanceof Map ? metadata : mapOf(metadata as Readonly<Record<string, string>>);
   return map.size === 0 ? undefined : map;
+}
+
+/** Avoids the array per entry that `Object.entries` creates. */
+function mapOf(record: Readonly<Record<string, string>>): Map<string, string> {
+  const map = new Map<string, string>();
+  for (const key of Object.keys(record)) map.set(key, record[key] as string);
+  return map;
 }

@@ -145,25 +145,52 @@ const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 
 /** An event that came by itself instead of in an encoded batch. */
 export function plainEvent(event: PlainEvent): Event {
-  return new Event(sourceOf(event), 0, event.id.counter, event.id.actor, event.timestampMs);
+  return new Event(new SingleEvent(event), 0, event.id.counter, event.id.actor, event.timestampMs);
 }
 
 /** An event that is not stored. */
 export function nonDurableEvent(event: PlainNonDurableEvent): Event {
-  return new Event(sourceOf(event), 0, 0, 0, event.timestampMs);
+  return new Event(new SingleEvent(event), 0, 0, 0, event.timestampMs);
 }
 
-function sourceOf(event: PlainNonDurableEvent): EventSource {
-  return {
-    namespaceOf: () => event.namespace,
-    dataOf: () => event.data,
-    parentOf: () => event.parentId,
-    typeOf: () => event.type,
-    contentTypeOf: () => event.contentType,
-    metadataOf: () => event.metadata,
-    deliverAtOf: () => event.deliverAt,
-    eventAt: (_, id) => ({ ...event, id }),
-  };
+class SingleEvent implements EventSource {
+  private readonly event: PlainNonDurableEvent;
+
+  constructor(event: PlainNonDurableEvent) {
+    this.event = event;
+  }
+
+  namespaceOf(): PlainEvent['namespace'] {
+    return this.event.namespace;
+  }
+
+  dataOf(): PlainEvent['data'] {
+    return this.event.data;
+  }
+
+  parentOf(): PlainEvent['parentId'] {
+    return this.event.parentId;
+  }
+
+  typeOf(): PlainEvent['type'] {
+    return this.event.type;
+  }
+
+  contentTypeOf(): PlainEvent['contentType'] {
+    return this.event.contentType;
+  }
+
+  metadataOf(): PlainEvent['metadata'] {
+    return this.event.metadata;
+  }
+
+  deliverAtOf(): PlainEvent['deliverAt'] {
+    return this.event.deliverAt;
+  }
+
+  eventAt(_: number, id: EventId): PlainEvent {
+    return { ...this.event, id };
+  }
 }
 
 /** The events of stored batches. Throws DATA_LOSS where one arrived damaged. */

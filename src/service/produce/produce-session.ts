@@ -1,5 +1,5 @@
-import { plainLengthOf } from '../../event/index.js';
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
+import { plainLengthOf } from '../../event/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { authorize } from '../auth/authorize.js';

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { type Event, type StoredBatch, sizeOf, plainLengthOf } from '../../event/index.js';
+import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import { inTurns, type Turns } from '../../stream/index.js';
 import {
   type EncodedEvents,

@@ -366,7 +366,7 @@ function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Colu
   const events: (readonly string[] | undefined)[] = [];
   let texts = 0;
   for (let at = 0; at < count; at++) {
-    const pairs = cursor.skipNil() ? undefined : readPairs(cursor);
+    const pairs = cursor.skipNil() ? undefined : readPairs(cursor, events.at(-1));
     events.push(pairs);
     texts += 1 + (pairs?.length ?? 0);
     if (texts < TEXTS_AT_ONCE) continue;
@@ -376,11 +376,12 @@ function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Colu
   return events;
 }
 
-function readPairs(cursor: BodyCursor): readonly string[] {
+/** Most events repeat the keys, and many of the values, of the `previous` one. */
+function readPairs(cursor: BodyCursor, previous: readonly string[] | undefined): readonly string[] {
   // Every pair but one has a key of at least one byte, so this is more than the attributes of an event can hold.
   const length = cursor.array('metadata', 2 * (LIMITS.attributeBytes + 1));
   if (length === 0 || length % 2 !== 0) throw malformed(`metadata of an event has ${length} keys and values`);
-  const pairs: string[] = [];
-  for (let at = 0; at < length; at++) pairs.push(cursor.text('metadata'));
+  const pairs = new Array<string>(length);
+  for (let at = 0; at < length; at++) pairs[at] = cursor.text('metadata', previous?.[at]);
   return pairs;
 }

@@ -32,53 +32,57 @@ export class BodyCursor {
 
   /** An unsigned number below 2^32. */
   number(what: string): number {
-    const kind = this.uint(1, what);
+    const kind = this.byte(what);
     return kind < 0x80 ? kind : this.sized(kind - 0xcc, 0x80, what, 'a number');
   }
 
   /** Steps over a text, and returns its length in bytes. */
   skipText(what: string): number {
-    const kind = this.uint(1, what);
+    const kind = this.byte(what);
     const length = kind >= 0xa0 && kind <= 0xbf ? kind & 0x1f : this.sized(kind - 0xd9, 32, what, 'text');
     this.advance(length, what);
     return length;
   }
 
-  text(what: string): string {
+  /** Returns `likely` if that is the text, which saves creating a string. */
+  text(what: string, likely?: string): string {
     const length = this.skipText(what);
     const end = this.at;
     const start = end - length;
+    let same = likely?.length === length ? likely : undefined;
     for (let at = start; at < end; at++) {
-      if ((this.bytes[at] ?? 0) < 0x80) continue;
+      const byte = this.bytes[at] ?? 0;
+      if (same !== undefined && same.charCodeAt(at - start) !== byte) same = undefined;
+      if (byte < 0x80) continue;
       if (!isUtf8(this.bytes.subarray(start, end))) throw malformed(`${what} is not UTF-8`);
       return this.bytes.toString('utf8', start, end);
     }
-    return this.bytes.toString('latin1', start, end);
+    return same ?? this.bytes.toString('latin1', start, end);
   }
 
   /** A view, no copy. */
   binary(what: string): Buffer {
-    const length = this.sized(this.uint(1, what) - 0xc4, 0, what, 'binary');
+    const length = this.sized(this.byte(what) - 0xc4, 0, what, 'binary');
     const start = this.at;
     return this.bytes.subarray(start, this.advance(length, what));
   }
 
   /** Number of elements that follow; at most `max`. */
   array(what: string, max: number): number {
-    const kind = this.uint(1, what);
+    const kind = this.byte(what);
     let length: number;
     if (kind >= 0x90 && kind <= 0x9f) length = kind & 0x0f;
     else if (kind === 0xdc) length = this.uint(2, what, 16);
     else if (kind === 0xdd) length = this.uint(4, what, 2 ** 16);
     else throw malformed(`${what} is not an array`);
     // Each element takes a byte at least: nothing is allocated for elements that can't be there.
-    if (length > max || length > this.bytes.byteLength - this.at) throw malformed(`${what} has ${length} elements`);
+    if (length > max || length > this.bytes.length - this.at) throw malformed(`${what} has ${length} elements`);
     return length;
   }
 
   /** Refuses what stands after the last value. */
   end(): void {
-    if (this.at !== this.bytes.byteLength) throw malformed(`${this.bytes.byteLength - this.at} bytes follow its end`);
+    if (this.at !== this.bytes.length) throw malformed(`${this.bytes.length - this.at} bytes follow its end`);
   }
 
   /** A number of 1, 2 or 4 bytes, for which the format has three kinds in a row: `order` says which. */
@@ -98,9 +102,15 @@ export class BodyCursor {
     return value;
   }
 
+  private byte(what: string): number {
+    const byte = this.bytes[this.at++];
+    if (byte === undefined) throw malformed(`it ends within ${what}`);
+    return byte;
+  }
+
   /** The position after the next `length` bytes. */
   private advance(length: number, what: string): number {
-    if (length > this.bytes.byteLength - this.at) throw malformed(`it ends within ${what}`);
+    if (length > this.bytes.length - this.at) throw malformed(`it ends within ${what}`);
     this.at += length;
     return this.at;
   }

@@ -10,6 +10,7 @@ import {
   type NewEvent,
   namespaceProblem,
   SCHEDULE_BYTES,
+  utf8Length,
 } from '../../event/index.js';
 import {
   BODY_COLUMNS,
@@ -42,9 +43,9 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   let position = 0;
   for (const event of events) {
     namespaces.add(event.namespace);
-    const { byteLength } = event.data;
-    lengths[position++] = byteLength;
-    dataBytes += byteLength;
+    const { length } = event.data;
+    lengths[position++] = length;
+    dataBytes += length;
     plain &&= event.parentId === undefined && !event.type && !event.contentType && event.metadata === undefined;
     isScheduled ||= encodeSchedule(event) !== 0;
   }
@@ -129,7 +130,7 @@ class DistinctTexts {
 
   index(): Uint8Array | null {
     if (this.distinct.length === 1) return null;
-    if (this.distinct.length <= 2 ** 8) return Buffer.from(this.positions);
+    if (this.distinct.length <= 2 ** 8) return new Uint8Array(this.positions);
     const column = Buffer.allocUnsafe(this.positions.length * 2);
     const view = viewOf(column);
     for (let at = 0; at < this.added; at++) view.setUint16(at * 2, this.positions[at] ?? 0, true);
@@ -139,10 +140,12 @@ class DistinctTexts {
 
 function lengthsColumn(lengths: Uint32Array): Uint8Array | number {
   const first = lengths[0] ?? 0;
-  if (lengths.every((length) => length === first)) return first;
+  let equal = 1;
+  while (equal < lengths.length && lengths[equal] === first) equal++;
+  if (equal === lengths.length) return first;
   const column = Buffer.allocUnsafe(lengths.length * 4);
   const view = viewOf(column);
-  for (const [at, length] of lengths.entries()) view.setUint32(at * 4, length, true);
+  for (let at = 0; at < lengths.length; at++) view.setUint32(at * 4, lengths[at] ?? 0, true);
   return column;
 }
 
@@ -150,7 +153,8 @@ function parentsColumn(events: readonly NewEvent[]): Uint8Array | null {
   if (events.every((event) => event.parentId === undefined)) return null;
   const column = Buffer.alloc(events.length * PARENT_BYTES);
   const view = viewOf(column);
-  for (const [at, { parentId }] of events.entries()) {
+  for (let at = 0; at < events.length; at++) {
+    const parentId = events[at]?.parentId;
     if (parentId === undefined) continue;
     writeUint64(view, at * PARENT_BYTES, parentId.counter);
     view.setUint16(at * PARENT_BYTES + 8, parentId.actor, true);
@@ -176,16 +180,26 @@ function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] | null
   return events.map(({ metadata }) => (metadata === undefined || metadata.size === 0 ? null : sortedPairs(metadata)));
 }
 
+/** Up to this many pairs, an insertion sort is several times faster than `Array.sort`. */
+const INSERTED_PAIRS_MAX = 32;
+
 /** Keys and values in turn, sorted by key, so that the same events have the same bytes whatever encodes them. */
 function sortedPairs(metadata: ReadonlyMap<string, string>): string[] {
-  const pairs: string[] = [];
-  let sorted = true;
+  if (metadata.size > INSERTED_PAIRS_MAX)
+    return [...metadata].sort(([left], [right]) => (left < right ? -1 : 1)).flat();
+  const pairs = new Array<string>(2 * metadata.size);
+  let end = 0;
   for (const [key, value] of metadata) {
-    const before = pairs.at(-2);
-    if (before !== undefined && before > key) sorted = false;
-    pairs.push(key, value);
+    let at = end;
+    for (; at > 0 && (pairs[at - 2] ?? '') > key; at -= 2) {
+      pairs[at] = pairs[at - 2] ?? '';
+      pairs[at + 1] = pairs[at - 1] ?? '';
+    }
+    pairs[at] = key;
+    pairs[at + 1] = value;
+    end += 2;
   }
-  return sorted ? pairs : [...metadata].sort(([left], [right]) => (left < right ? -1 : 1)).flat();
+  return pairs;
 }
 
 /**
@@ -225,7 +239,9 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
 }
 
 function* checkNamespaces(reader: BodyReader): Work<void> {
-  for (const [index, namespace] of reader.namespaces.entries()) {
+  const { namespaces } = reader;
+  for (let index = 0; index < namespaces.length; index++) {
+    const namespace = namespaces[index] ?? '';
     if (endsStep(index)) yield;
     const problem = namespace === '' ? undefined : namespaceProblem(namespace);
     if (problem === undefined) continue;
@@ -261,8 +277,8 @@ function* checkTexts({ distinct, index }: TextColumn, count: number, what: strin
   }
   if (seen !== distinct.length) throw malformed(`${what} have texts that no event uses`);
   const met = new Set<string>();
-  for (const [at, text] of distinct.entries()) {
-    met.add(text);
+  for (let at = 0; at < distinct.length; at++) {
+    met.add(distinct[at] ?? '');
     if (endsStep(at)) yield;
   }
   if (met.size !== distinct.length) throw malformed(`${what} have the same text twice`);
@@ -292,8 +308,10 @@ function* checkSchedules(reader: BodyReader): Work<void> {
 
 function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): Work<void> {
   if (metadata.every((pairs) => pairs === undefined)) throw malformed('the metadata column is present but empty');
-  for (const [position, pairs = []] of metadata.entries()) {
+  for (let position = 0; position < metadata.length; position++) {
     if (endsStep(position)) yield;
+    const pairs = metadata[position];
+    if (pairs === undefined) continue;
     for (let at = 2; at < pairs.length; at += 2) {
       if ((pairs[at - 2] ?? '') >= (pairs[at] ?? ''))
         throw malformed(`metadata of event ${position} is not sorted by key or has duplicate keys`);
@@ -301,19 +319,36 @@ function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): W
   }
 }
 
+/** Works on the columns. Only an invalid event is decoded, to report what is wrong with it. */
 function* checkEachAttributes(reader: BodyReader): Work<void> {
-  const { types, contentTypes } = reader.columns;
-  // Without metadata most events repeat a few pairs of type and content type.
-  const checked = new Set<number>();
+  const { types, contentTypes, metadata } = reader.columns;
+  const typeBytes = yield* sizesOf(types);
+  const contentTypeBytes = yield* sizesOf(contentTypes);
   for (let position = 0; position < reader.count; position++) {
-    const metadata = reader.metadataOf(position);
     if (endsStep(position)) yield;
-    const pair = (types?.index?.[position] ?? 0) * 2 ** 16 + (contentTypes?.index?.[position] ?? 0);
-    if (metadata === undefined && checked.has(pair)) continue;
+    let bytes = typeBytes[types?.index?.[position] ?? 0] ?? 0;
+    bytes += contentTypeBytes[contentTypes?.index?.[position] ?? 0] ?? 0;
+    const pairs = metadata?.[position];
+    if (pairs !== undefined) for (const text of pairs) bytes += attributeSize(text);
+    if (bytes <= LIMITS.attributeBytes) continue;
     checkAttributes(
-      { type: reader.typeOf(position), contentType: reader.contentTypeOf(position), metadata },
+      {
+        type: reader.typeOf(position),
+        contentType: reader.contentTypeOf(position),
+        metadata: reader.metadataOf(position),
+      },
       `events[${position}]`,
     );
-    checked.add(pair);
   }
+}
+
+/** The UTF-8 length of a type or metadata text, or infinity if the text is not allowed. */
+function attributeSize(text: string): number {
+  return (text.includes('\0') ? undefined : utf8Length(text)) ?? Number.POSITIVE_INFINITY;
+}
+
+function* sizesOf(column: TextColumn | undefined): Work<number[]> {
+  const sizes: number[] = [];
+  for (const text of column?.distinct ?? ['']) if (endsStep(sizes.push(attributeSize(text)))) yield;
+  return sizes;
 }

@@ -60,7 +60,11 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
     drainMember: unused,
     balanceStreams: unused,
     getStatus: unused,
-    listMembers: async () => ({ members: members().map((address) => ({ actorId: 1, address })), highestVersion: 0, activeVersion: 0 }),
+    listMembers: async () => ({
+      members: members().map((address) => ({ actorId: 1, address })),
+      highestVersion: 0,
+      activeVersion: 0,
+    }),
   });
   server.add(proto.GroupServiceDefinition, {
     createGroup: async () => ({ group: GROUP }),
