@@ -11,6 +11,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   backoffMs: 'retryDelay delay',
   backwards: 'reverse reversed desc descending direction order sort',
   ca: 'caCert caFile rootCert tls ssl',
+  compression: 'compress compressed compressionType codec gzip',
   concurrency: 'parallel parallelism worker maxConcurrency maxInFlight',
   consistency: 'consistent confirmed linearizable',
   contentType: 'mimeType mediaType dataContentType',

@@ -6,4 +6,4 @@ export * from './names.js';
 export * from './namespace-filter.js';
 export * from './plain-size.js';
 export * from './schedule.js';
-export { excerpt, shorten } from './text.js';
+export { excerpt, shorten, utf8Length } from './text.js';

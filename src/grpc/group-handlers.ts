@@ -1,5 +1,5 @@
 import { invalidArgument, pageOf } from '../base/index.js';
-import { formatEventId, parseEventId } from '../event/index.js';
+import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
 import { GROUP_ORDERS } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
 import type {
@@ -146,7 +146,16 @@ function requestFromProto(
   call: Pick<CallContext, 'sentAfterMs'>,
 ): MemberRequest {
   if (request?.$case !== 'settlement') return { join: request?.value, credit };
-  return { credit, settlement: settlementFromProto(request.value, (append) => batchFromProto(append, call)) };
+  return {
+    credit,
+    settlement: settlementFromProto(request.value, (append) => batchFromProto(uncompressed(append), call)),
+  };
+}
+
+/** A settlement is checked on the event loop, which decompressing a large batch would block. */
+function uncompressed(append: proto.AppendRequest): proto.AppendRequest {
+  if (append.packed === undefined || !isCompressed(append.packed.body)) return append;
+  throw invalidArgument('packed.body: only Append and Produce accept a compressed batch');
 }
 
 function answerToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {

@@ -29,8 +29,8 @@ import {
   type ValidationChanges,
 } from '../machine/stream/index.js';
 import { Arrivals } from '../raft-group/index.js';
-import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { batchesOf, decompressBody, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { BatchLine } from './batch-line.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';

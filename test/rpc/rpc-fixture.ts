@@ -41,7 +41,7 @@ export async function startFixture(
   );
   // What a client asks before it asks for a change.
   server.add(proto.ClusterServiceDefinition, {
-    listMembers: () => Promise.resolve({ members: [], highestVersion: 0 }),
+    listMembers: () => Promise.resolve({ members: [], highestVersion: 0, activeVersion: 0 }),
     getStatus: missing,
     formCluster: missing,
     removeMember: missing,

@@ -6,7 +6,14 @@ import {
   type LogIndex,
   type Term,
 } from '../../base/index.js';
-import { type AppendCondition, BATCH_HEADER_BYTES, type LastEvent, NO_PRODUCER, type ProducerStamp, plainLengthOf } from '../../event/index.js';
+import {
+  type AppendCondition,
+  BATCH_HEADER_BYTES,
+  type LastEvent,
+  NO_PRODUCER,
+  type ProducerStamp,
+  plainLengthOf,
+} from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command } from '../state-machine.js';
 import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';

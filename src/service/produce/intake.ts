@@ -6,9 +6,11 @@ import {
   type EventId,
   type EventLimits,
   hasSchedules,
+  isCompressed,
   type NewEvent,
   NO_PRODUCER,
   type ProducerStamp,
+  plainLengthOf,
 } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { isFirstOfUnnamed } from '../../machine/stream/index.js';
@@ -147,13 +149,14 @@ export class Intake {
   propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
     const { body } = batch;
     const proposal = via === undefined ? stream.submit(body, batch) : stream.proposeFor(via, body, batch);
-    return this.window.track(stream, body.body.byteLength, proposal);
+    return this.window.track(stream, plainLengthOf(body.body), proposal);
   }
 
   /** Checks events that are not to be stored, and whether the caller may append them. */
   takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
     const scope = namespacesFor(caller, 'append', stream);
     const body = checkBatch(content, this.limits);
+    if (isCompressed(body.body)) throw invalidArgument('packed.body: non-durable events cannot be compressed');
     if (hasSchedules(body.body)) throw invalidArgument('events: deliverAt and delayMs require durable events');
     const { byteLength } = body.body;
     if (body.count > 1 && byteLength > LIMITS.publishedBytes)

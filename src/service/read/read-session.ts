@@ -1,5 +1,5 @@
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { type EventId, sizeOf, plainLengthOf, BATCH_HEADER_BYTES } from '../../event/index.js';
+import { BATCH_HEADER_BYTES, type EventId, plainLengthOf, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
 import { inTurns, type Listener, type LogMatches, type Search, type Stream } from '../../stream/index.js';
 import { type LogRecord, plainSizeOf } from '../../wire/index.js';
