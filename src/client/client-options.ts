@@ -23,6 +23,11 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    * while that responds, so event ids carry that node's actor id. Default: true.
    */
   readonly followLeader?: boolean | undefined;
+  /**
+   * Compress the event data of appended batches. They stay compressed on disk and on the way to readers, which need no
+   * option. Small and incompressible batches are sent as they are. Default: false.
+   */
+  readonly compression?: boolean | undefined;
   /** How long a call may take, retries included. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
   /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
@@ -34,6 +39,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
     hosts: 'any',
     stream: 'string',
     followLeader: 'boolean',
+    compression: 'boolean',
     timeoutMs: 'any',
     connectTimeoutMs: 'any',
     ca: 'any',
@@ -62,6 +68,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     stream,
     incarnation: new IncarnationPin(),
     followLeader,
+    compression: options.compression === true,
     deprecated: deprecatedOptionsOf(options),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),

@@ -1,14 +1,7 @@
+import { plainLengthOf } from '../event/index.js';
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import {
-  type Compression,
-  decodeMessage,
-  decodeScanned,
-  encodeMessage,
-  inflate,
-  type MessageSchema,
-  scanMessage,
-} from '../wire/index.js';
+import { type Compression, decodeMessage, decodeScanned, encodeMessage, inflate, type MessageSchema, scanMessage, type PackedBody } from '../wire/index.js';
 import type { InboundMessage } from './inbound-stream.js';
 
 type WireReader = Parameters<Parameters<typeof decodeMessage>[0]['decode']>[0];
@@ -119,6 +112,12 @@ export interface LargeRequests {
   refused(path: string, bytes: Uint8Array, error: FlotillaError): unknown;
 }
 
+/** Whether a small request holds a compressed batch that is too large to check on the event loop. */
+function expandsTooFar(request: unknown): boolean {
+  const { packed } = request as { readonly packed?: PackedBody };
+  return packed !== undefined && plainLengthOf(packed.body) > LIMITS.inlineBodyBytes;
+}
+
 /** Makes requests of one method from their bytes, in bounded time and memory; see docs/reference/limits.md. */
 export class RequestDecoder {
   private readonly path: string;
@@ -143,7 +142,8 @@ export class RequestDecoder {
         return this.decodeLarge(plain, undefined);
       const fieldsMax = this.large === undefined ? LIMITS.requestFields : LIMITS.inlineRequestFields;
       if (scanMessage(this.schema, plain, fieldsMax) === undefined) return this.decodeLarge(plain, undefined);
-      return decodeScanned(this.method.requestType, plain);
+      const request = decodeScanned(this.method.requestType, plain);
+      return this.large !== undefined && expandsTooFar(request) ? this.decodeLarge(plain, undefined) : request;
     } catch (error) {
       const told = error instanceof FlotillaError ? this.large?.refused(this.path, plain, error) : undefined;
       if (told === undefined) throw error;

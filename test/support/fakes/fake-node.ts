@@ -112,7 +112,7 @@ export class FakeNode {
         this.onListMembers();
         return {
           members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
-          highestVersion: 0,
+          highestVersion: 0, activeVersion: 0,
         };
       },
       getStatus: () =>
