@@ -1,7 +1,16 @@
-import { plainLengthOf } from '../event/index.js';
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { type Compression, decodeMessage, decodeScanned, encodeMessage, inflate, type MessageSchema, scanMessage, type PackedBody } from '../wire/index.js';
+import { plainLengthOf } from '../event/index.js';
+import {
+  type Compression,
+  decodeMessage,
+  decodeScanned,
+  encodeMessage,
+  inflate,
+  type MessageSchema,
+  type PackedBody,
+  scanMessage,
+} from '../wire/index.js';
 import type { InboundMessage } from './inbound-stream.js';
 
 type WireReader = Parameters<Parameters<typeof decodeMessage>[0]['decode']>[0];

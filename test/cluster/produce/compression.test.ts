@@ -38,7 +38,7 @@ async function textsOf(events: AsyncIterable<Event>): Promise<string[]> {
 
 async function newStream(stream: string): Promise<FlotillaClient> {
   await client.createStream(stream);
-  return cluster.client({ stream, compression: true });
+  return client.forStream(stream);
 }
 
 async function areCompressed(stream: string, node = cluster.node(1)): Promise<boolean[]> {

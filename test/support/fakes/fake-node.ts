@@ -58,6 +58,7 @@ export class FakeNode {
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
+  activeVersion = 0;
   onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
@@ -112,7 +113,8 @@ export class FakeNode {
         this.onListMembers();
         return {
           members: this.nodes.map(({ actorId = 0, address = '' }) => ({ actorId, address })),
-          highestVersion: 0, activeVersion: 0,
+          highestVersion: 0,
+          activeVersion: this.activeVersion,
         };
       },
       getStatus: () =>
