@@ -22,10 +22,12 @@ const EVENTS = Array.from({ length: 200 }, (_, n) => ({
 const dataOf = (events: readonly { data: string }[]): string[] => events.map(({ data }) => data);
 const ALL = dataOf(EVENTS);
 const SEVENTH = dataOf(EVENTS.filter(({ namespace }) => namespace === '/orders/7'));
-const dataOfLines = (text: string): string[] =>
+/** The first line of a dump is its header. */
+const dataOfDump = (text: string): string[] =>
   text
     .trim()
     .split('\n')
+    .slice(1)
     .map((line) => JSON.parse(line).data);
 const client = cluster.client({ compression: true });
 let ids: string[] = [];
@@ -78,7 +80,8 @@ test('reads, filters and gets return the original data', async () => {
 
 test('plain gRPC and HTTP readers get plain events', async () => {
   assert.deepEqual(dataOf(await cluster.node(2).dump()), ALL);
-  assert.deepEqual(dataOfLines((await cluster.node(2).http('/v1/streams/default/events'))?.text ?? ''), ALL);
+  const page = await cluster.node(2).http('/v1/streams/default/events?limit=1000');
+  assert.deepEqual(dataOf(JSON.parse(page?.text ?? '').events), ALL);
 });
 
 test('consumer groups and webhooks receive compressed events, also scheduled ones', async (t) => {
@@ -151,6 +154,6 @@ test('backup, restore, dump and salvage keep compressed events', async () => {
   for (const command of ['dump', 'salvage']) {
     const { code, stdout, stderr } = await flotilla([command, '-d', cluster.dataDir, '-A', '3', '--stream', 'default']);
     assert.equal(code, 0, stderr);
-    assert.deepEqual(dataOfLines(stdout), ALL);
+    assert.deepEqual(dataOfDump(stdout), ALL);
   }
 });
