@@ -22,13 +22,12 @@ const EVENTS = Array.from({ length: 200 }, (_, n) => ({
 const dataOf = (events: readonly { data: string }[]): string[] => events.map(({ data }) => data);
 const ALL = dataOf(EVENTS);
 const SEVENTH = dataOf(EVENTS.filter(({ namespace }) => namespace === '/orders/7'));
-/** The first line of a dump is its header. */
+/** Skips the header line, which has no data. */
 const dataOfDump = (text: string): string[] =>
   text
     .trim()
     .split('\n')
-    .slice(1)
-    .map((line) => JSON.parse(line).data);
+    .flatMap((line) => JSON.parse(line).data ?? []);
 const client = cluster.client({ compression: true });
 let ids: string[] = [];
 
@@ -137,6 +136,15 @@ test('a corrupt block is refused in small and large batches, and nothing is appe
     await appendAt(1, 'refused', valid);
   }
   assert.deepEqual(await textsOf(reader.read({ glob: '/a' })), new Array(503).fill('text'.repeat(2500)));
+});
+
+test('batches that expand greatly keep their order and can be scanned', async () => {
+  const large = await newStream('large');
+  const data = Array.from({ length: 8 }, (_, n) => JSON.stringify({ n, note: 'x'.repeat(n % 2 ? 300_000 : 900_000) }));
+  await Promise.all(data.map((each) => large.produce({ namespace: '/a', data: each })));
+  assert.deepEqual(await areCompressed('large'), new Array(8).fill(true));
+  assert.deepEqual(await textsOf(large.read({ where: ['data.n >= 2'] })), data.slice(2));
+  assert.deepEqual(await textsOf(large.read({ backwards: true })), data.toReversed());
 });
 
 test('backup, restore, dump and salvage keep compressed events', async () => {
