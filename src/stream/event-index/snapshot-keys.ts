@@ -3,9 +3,8 @@ import { type AggregateSnapshot, decodeAggregateSnapshot } from '../../machine/s
 import type { LogRecord } from '../../wire/index.js';
 import { appendChecksum } from './block.js';
 import { IndexFault } from './folder.js';
-import type { IndexTree } from './index-tree.js';
 import { KEY_KINDS } from './keys.js';
-import { firstPosting, type Span } from './posting.js';
+import { firstPosting, type IndexPart, type Posting, type Span } from './posting.js';
 import { type CopyTarget, KeyEntry } from './record-keys.js';
 
 /** Larger snapshots are not copied, and are read from the log. */
@@ -30,13 +29,13 @@ export function snapshotEntry({ index, payload }: LogRecord, { sink, address, se
  * includes events before `firstCounter`.
  */
 export async function newestSnapshot(
-  tree: IndexTree,
+  tree: { readonly parts: readonly IndexPart[]; verifiedCopy(posting: Posting): Promise<Uint8Array> },
   key: Uint8Array,
   span: Span,
   firstCounter: number,
 ): Promise<AggregateSnapshot | number | undefined> {
   const indexKey = indexKeyOf(key);
-  for (const part of tree.parts.reverse()) {
+  for (const part of tree.parts.toReversed()) {
     const posting = await firstPosting(part.cursor(), indexKey, span, true);
     if (posting === undefined) continue;
     if (posting.first < firstCounter) return undefined;
