@@ -104,6 +104,7 @@ export const SLOW = [
   'test/cli/',
   'test/client/aggregate.test.ts',
   'test/client/connection/pool.test.ts',
+  'test/client/group-permissions.test.ts',
   'test/client/other-cluster.test.ts',
   'test/client/outages.test.ts',
   'test/client/produce/named-producer.test.ts',

@@ -10,7 +10,8 @@ const NOTHING = new Uint8Array(0);
 const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BACK', 'REMOVED', 'SHUTTING_DOWN']);
 
 /** What a client asks of a node that can't answer it, and who the client is. */
-export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal' | 'permissions'> {
+export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal'> {
+  readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
   /** Plain data, as is all that is said later. */
   readonly request: unknown;
 }
@@ -56,7 +57,12 @@ export class OutboundRelay {
       if (this.isGivenUp) return;
       this.isSent = true;
       const request = encodePlainData(call.request);
-      void this.stream.send({ proof: handshake.proof(vouchers()), call: { ...call, request }, said: NOTHING });
+      const permissions = call.permissions.map((permission) => ({ groups: [], ...permission }));
+      void this.stream.send({
+        proof: handshake.proof(vouchers()),
+        call: { ...call, permissions, request },
+        said: NOTHING,
+      });
       this.onSent();
     };
     handshake.answerOn(this.stream, prove, (refusal) => {
