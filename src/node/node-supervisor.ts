@@ -151,7 +151,7 @@ export class NodeSupervisor {
     return this.run.node?.streams;
   }
 
-  /** Done by itself every day, long before what the node made at its start expires. */
+  /** Renews the node's certificates. This also happens automatically every day. */
   renewCertificates(): void {
     const { security, logging } = this.parts;
     try {

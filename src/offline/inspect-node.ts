@@ -82,7 +82,7 @@ export interface InspectedCheckpoint {
 
 /**
  * Summarizes a stopped node without changing it. It reads only the headers and footers of sealed segments; use
- * {@link verifyNode} for a full check.
+ * `verifyNode` for a full check.
  *
  * @example
  * const { groups } = await inspectNode({ dataDir: './data', actor: 1 });

@@ -77,7 +77,7 @@ export class Service {
   readonly status: StatusUseCases;
   readonly activity: ActivityUseCases;
   readonly diagnostics: DiagnosticsUseCases;
-  /** Accepts batches from producers until {@link Intake.drain}. */
+  /** Accepts batches from producers until it is drained. */
   readonly intake: Intake;
 
   constructor(options: ServiceOptions) {

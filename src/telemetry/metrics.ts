@@ -70,12 +70,12 @@ export function createMetrics({ ownsProcess = true } = {}) {
     onCollect: (callback: () => unknown): void => {
       callbacks.push(callback);
     },
-    /** What /metrics answers, in Prometheus' text format. */
+    /** Returns all metrics in the Prometheus text format. */
     exposition: async (): Promise<{ readonly contentType: string; readonly body: string }> => {
       await Promise.all(callbacks.map((callback) => callback()));
       return { contentType: registry.contentType, body: await registry.metrics() };
     },
-    /** Stops what the process metrics sample by. */
+    /** Stops sampling the process metrics. */
     close: (): void => eventLoop.close(),
   };
 }

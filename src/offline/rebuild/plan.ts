@@ -33,7 +33,7 @@ import { installStaged, stage } from './staging.js';
  */
 
 export interface NodeOnDisk extends StoppedNodeAddress {
-  /** Default: {@link nodeDisk}. */
+  /** Default: the real file system. */
   readonly disk?: Disk;
 }
 
