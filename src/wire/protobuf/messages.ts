@@ -1,12 +1,13 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import { BinaryReader, type BinaryWriter } from '@bufbuild/protobuf/wire';
 import { type FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
+import { MessageWriter } from './message-writer.js';
 
 /** A writer that held a longer message gives up its memory. */
 const KEPT_BYTES = 512 * 1024;
 
-let kept: BinaryWriter | undefined;
+let kept: MessageWriter | undefined;
 
 /** Stands in for a message that a worker thread has already encoded. */
 export class EncodedMessage {
@@ -23,11 +24,11 @@ export class EncodedMessage {
  */
 export function encodeMessage<T>(type: { encode(message: T, writer: BinaryWriter): BinaryWriter }, message: T): Buffer {
   if (message instanceof EncodedMessage) return message.bytes;
-  const writer = kept ?? new BinaryWriter();
+  const writer = kept ?? new MessageWriter();
   // One that failed halfway is of no more use.
   kept = undefined;
   const bytes = type.encode(message, writer).finish();
-  if (bytes.byteLength <= KEPT_BYTES) kept = writer;
+  if (writer.capacityBytes <= KEPT_BYTES) kept = writer;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
