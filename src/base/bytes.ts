@@ -16,7 +16,10 @@ export function writeUint64(view: DataView, offset: number, value: number): void
 
 /** The inverse of {@link writeUint64}; above 2^53 the result is not exact and fails `Number.isSafeInteger`. */
 export function readUint64(view: DataView, offset: number): number {
-  return view.getUint32(offset, true) + view.getUint32(offset + 4, true) * TWO_POW_32;
+  const low = view.getUint32(offset, true);
+  const high = view.getUint32(offset + 4, true);
+  // Floating-point arithmetic would make V8 allocate even a small result, and every number derived from it.
+  return high === 0 ? low : low + high * TWO_POW_32;
 }
 
 /** ASCII text, such as JSON of numbers and names of ours, where nothing else is at hand to encode it. */

@@ -42,6 +42,13 @@ export function copiedSize(body: BodyReader, position: number): number {
   return bytes;
 }
 
+/** {@link copiedSize} without the data, if that is the same for all events of the batch. */
+export function commonCopiedSize(body: BodyReader): number | undefined {
+  const { types, contentTypes, metadata } = body.columns;
+  if (types?.index !== undefined || contentTypes?.index !== undefined || metadata !== undefined) return undefined;
+  return copiedSize(body, 0) - body.dataLengthOf(0);
+}
+
 export function writeEvent(sink: ByteSink, { header, body }: OpenBatch, position: number): void {
   const parent = body.parentOf(position);
   const type = body.typeOf(position);

@@ -1,7 +1,7 @@
 import { type ByteSink, firstWhere, present, type Work } from '../../base/index.js';
 import { batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../wire/index.js';
 import { appendChecksum } from './block.js';
-import { copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.js';
+import { commonCopiedSize, copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.js';
 import { counterKey, KEY_KINDS, keyOf } from './keys.js';
 import type { Posting } from './posting.js';
 
@@ -41,6 +41,8 @@ export class KeyEntry implements Posting {
   address = 0;
   length = 0;
   eventBytes = 0;
+  /** The position in the record of the first event that has been linked. */
+  head = 0;
 
   constructor(key: string, index: number) {
     this.key = key;
@@ -57,22 +59,24 @@ export class KeyEntry implements Posting {
   }
 }
 
+interface GroupedBatch extends OpenBatch {
+  /** The entries of the batch's distinct namespaces. */
+  readonly known: KeyEntry[];
+}
+
 /** Derives the keys of one record with events, and copies the events that would be expensive to read from the log. */
 export class RecordKeys {
   private readonly record: LogRecord;
-  private readonly batches: OpenBatch[] = [];
+  private readonly batches: GroupedBatch[] = [];
   private readonly keys: KeyEntry[] = [];
   /** Only needed if the record has several batches, because a batch lists each namespace once. */
   private namespaces: Map<string, KeyEntry> | undefined;
-  /** By position in the record: the event's namespace, and the counter of the next event in that namespace. */
-  private readonly entries: KeyEntry[];
-  private readonly following: number[];
+  /** By position in the record: the position of the next event in its namespace, or 0. Only copies need it. */
+  private following: number[] | undefined;
   private eventBytes = 0;
 
   constructor(record: LogRecord) {
     this.record = record;
-    this.entries = new Array(record.eventCount);
-    this.following = new Array(record.eventCount);
   }
 
   *deriving(copies: CopyTarget): Work<KeyEntry[]> {
@@ -80,11 +84,10 @@ export class RecordKeys {
     const batches = batchesOf(record);
     if (batches.length > 1) this.namespaces = new Map();
     for (const stored of batches) {
-      const batch = { header: stored.header, body: yield* openingStoredBatch(stored) };
-      const known: KeyEntry[] = [];
+      const batch = { header: stored.header, body: yield* openingStoredBatch(stored), known: [] };
       this.batches.push(batch);
       for (let from = 0; from < batch.header.count; from += EVENTS_AT_ONCE) {
-        this.group(batch, from, known);
+        this.group(batch, from);
         yield;
       }
     }
@@ -101,19 +104,16 @@ export class RecordKeys {
     return this.batches.some(({ body }) => body.columns.parents) ? keys.concat(yield* this.parentKeys()) : keys;
   }
 
-  /** `known` caches the entries of the batch's distinct namespaces. */
-  private group({ header, body }: OpenBatch, from: number, known: KeyEntry[]): void {
-    const { firstCounter } = this.record;
+  private group({ header, body, known }: GroupedBatch, from: number): void {
+    const { baseCounter, actor } = header;
+    const commonBytes = commonCopiedSize(body);
     const end = Math.min(header.count, from + EVENTS_AT_ONCE);
     for (let position = from; position < end; position++) {
       const distinct = body.namespaceIndexOf(position);
       known[distinct] ??= this.entryOf(body.namespaceOf(position));
       const entry = known[distinct];
-      const counter = header.baseCounter + position;
-      const bytes = copiedSize(body, position);
-      if (entry.count > 0) this.following[entry.last - firstCounter] = counter;
-      this.entries[counter - firstCounter] = entry;
-      entry.add(counter, header.actor);
+      const bytes = commonBytes === undefined ? copiedSize(body, position) : commonBytes + body.dataLengthOf(position);
+      entry.add(baseCounter + position, actor);
       entry.eventBytes += bytes;
       this.eventBytes += bytes;
     }
@@ -128,13 +128,29 @@ export class RecordKeys {
     return entry;
   }
 
+  /** Chains the events of each namespace, starting at its `head`. */
+  private link(): number[] {
+    const { eventCount, firstCounter } = this.record;
+    const following = new Array<number>(eventCount);
+    for (const batch of this.batches.toReversed()) {
+      const offset = (batch.header.baseCounter - firstCounter) | 0;
+      for (let position = batch.header.count - 1; position >= 0; position--) {
+        const entry = entryAt(batch, position);
+        following[offset + position] = entry.head;
+        entry.head = offset + position;
+      }
+    }
+    return following;
+  }
+
   private copy(entry: KeyEntry, { sink, address, seed }: CopyTarget): void {
     const start = sink.byteLength;
     writeKey(sink, entry.key);
-    for (let next: number | undefined = entry.first; next !== undefined; ) {
-      const batch = this.batchOf(next);
-      writeEvent(sink, batch, next - batch.header.baseCounter);
-      next = this.following[next - this.record.firstCounter];
+    this.following ??= this.link();
+    for (let at = entry.head, left = entry.count; left > 0; at = this.following[at] ?? 0, left--) {
+      const counter = this.record.firstCounter + at;
+      const batch = this.batchOf(counter);
+      writeEvent(sink, batch, counter - batch.header.baseCounter);
     }
     appendChecksum(sink, start, seed);
     entry.address = address + start;
@@ -157,9 +173,12 @@ export class RecordKeys {
     if (copies === undefined) return entry;
     entry.address = copies.address + copies.sink.byteLength;
     entry.length = LOCATOR_BYTES * eventCount;
-    for (const { address, length } of this.entries) {
-      copies.sink.uint32(length > 0 ? entry.address - address : 0);
-      copies.sink.uint32(length);
+    for (const batch of this.batches) {
+      for (let position = 0; position < batch.header.count; position++) {
+        const { address, length } = entryAt(batch, position);
+        copies.sink.uint32(length > 0 ? entry.address - address : 0);
+        copies.sink.uint32(length);
+      }
     }
     return entry;
   }
@@ -167,13 +186,14 @@ export class RecordKeys {
   /** A parent key points to the copy that holds all its children in this record, or else to the record. */
   private *parentKeys(): Work<KeyEntry[]> {
     const parents = new Map<number, KeyEntry>();
-    for (const { header, body } of this.batches) {
+    for (const batch of this.batches) {
+      const { header, body } = batch;
       for (let position = 0; position < header.count; position++) {
         if (position % EVENTS_AT_ONCE === 0) yield;
         const parent = body.parentOf(position)?.counter;
         if (parent === undefined) continue;
         const counter = header.baseCounter + position;
-        const { address, length } = present(this.entries[counter - this.record.firstCounter], 'it was grouped');
+        const { address, length } = entryAt(batch, position);
         const entry = parents.get(parent) ?? new KeyEntry(counterKey(KEY_KINDS.parent, parent), this.record.index);
         entry.length = entry.count === 0 || (entry.address === address && entry.length === length) ? length : 0;
         entry.address = address;
@@ -183,4 +203,8 @@ export class RecordKeys {
     }
     return [...parents.values()];
   }
+}
+
+function entryAt({ body, known }: GroupedBatch, position: number): KeyEntry {
+  return present(known[body.namespaceIndexOf(position)], 'the batch was grouped');
 }
