@@ -6,14 +6,14 @@ import {
   type ServiceDefinition,
 } from '@grpc/grpc-js';
 import { FlotillaError, LIMITS, present } from '../base/index.js';
-import { proto } from '../wire/index.js';
+import { encodeMessage, proto } from '../wire/index.js';
 import { CallToken } from './call-token.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
 import { ClientDuplex, ClientReadable, callError, cancelWith, offTheStack, ReadAhead } from './client-call.js';
 import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelBounds, clientOptions } from './connections.js';
-import { Dialling } from './grpc-internals/index.js';
+import { Dialling, requestMemory } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { metadataOf, textOf } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
@@ -145,7 +145,10 @@ export class RpcClient<Service extends RpcService> {
     name: Name,
     options: CallOptions = {},
   ): ClientDuplex<RequestOf<Service, Name>, ResponseOf<Service, Name>> {
-    const { path, encode, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(this.service, name, options);
+    const { path, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(this.service, name, options);
+    const { requestType } = present(this.service.methods[name], name);
+    const memory = requestMemory();
+    const encode = (request: RequestOf<Service, Name>): Buffer => encodeMessage(requestType, request as never, memory);
     const surface = this.client.makeBidiStreamRequest(path, encode, decode, ...more);
     return this.counted(new ClientDuplex(surface, parts));
   }

@@ -11,7 +11,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { Dialling, gateReads, http2ServersOf, takeStreamListener } from '../../src/rpc/grpc-internals/index.js';
 import { InboundStream } from '../../src/rpc/inbound-stream.js';
 import { until } from '../support/until.js';
-import { readResponse, startFixture } from './rpc-fixture.js';
+import { produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
 function sourceOf(file: string): string {
   return readFileSync(createRequire(import.meta.url).resolve(`@grpc/grpc-js/build/src/${file}.js`), 'utf8');
@@ -109,5 +109,24 @@ test('the error messages that reveal whether a call was sent are unchanged', () 
   assert.deepEqual(
     expected.filter(([file, text]) => !sourceOf(file).includes(text)),
     [],
+  );
+});
+
+test('queued requests that are encoded into the same memory arrive intact', async (context) => {
+  const bodies = Array.from({ length: 40 }, (_, n) => Buffer.alloc(400_000 - 1000 * (n % 7), n));
+  const intact: boolean[] = [];
+  const { client } = await startFixture(context, {
+    produce: (stream) =>
+      stream.receive(({ requestId, packed }) => {
+        intact.push(packed !== undefined && bodies[Number(requestId)]?.equals(packed.body) === true);
+      }),
+  });
+  const call = client.duplex('produce');
+  for (const [id, body] of bodies.entries()) void call.send(produceRequest(id, body));
+  call.end();
+  await call.receive(() => undefined);
+  assert.deepEqual(
+    intact,
+    bodies.map(() => true),
   );
 });

@@ -3,6 +3,8 @@ import { BinaryWriter } from '@bufbuild/protobuf/wire';
 /** Shorter byte fields are cheaper to copy than to track. */
 const DEFERRED_BYTES = 2048;
 
+export type Allocate = (bytes: number) => Uint8Array<ArrayBuffer>;
+
 /** The private state of BinaryWriter; see docs/adr/0026-library-internals.md. */
 interface WriterState {
   readonly buffer: Uint8Array;
@@ -59,10 +61,11 @@ export class MessageWriter extends BinaryWriter {
     return this;
   }
 
-  override finish(): Uint8Array<ArrayBuffer> {
+  /** `allocate` supplies the memory of a message with large fields. */
+  override finish(allocate: Allocate = Buffer.allocUnsafeSlow): Uint8Array<ArrayBuffer> {
     const { insertions, state } = this;
     if (insertions.length === 0) return super.finish();
-    const message = Buffer.allocUnsafeSlow(state.pos + lengthOf(insertions));
+    const message = allocate(state.pos + lengthOf(insertions));
     let from = 0;
     let to = 0;
     for (const { at, bytes } of insertions) {

@@ -2,7 +2,7 @@ import { gunzipSync, inflateSync } from 'node:zlib';
 import { BinaryReader, type BinaryWriter } from '@bufbuild/protobuf/wire';
 import { type FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
-import { MessageWriter } from './message-writer.js';
+import { type Allocate, MessageWriter } from './message-writer.js';
 
 /** A writer that held a longer message gives up its memory. */
 const KEPT_BYTES = 512 * 1024;
@@ -19,15 +19,20 @@ export class EncodedMessage {
 }
 
 /**
- * The bytes of a message, in memory of their own. One writer serves all messages: a new one grows by doubling, and what
- * it outgrows is as much as the message again, and more, for V8 to collect.
+ * Encodes a message into new memory, or a large one into memory from `allocate`. All messages share one writer, because
+ * a new one would have to grow its buffer again.
  */
-export function encodeMessage<T>(type: { encode(message: T, writer: BinaryWriter): BinaryWriter }, message: T): Buffer {
+export function encodeMessage<T>(
+  type: { encode(message: T, writer: BinaryWriter): BinaryWriter },
+  message: T,
+  allocate?: Allocate,
+): Buffer {
   if (message instanceof EncodedMessage) return message.bytes;
   const writer = kept ?? new MessageWriter();
   // One that failed halfway is of no more use.
   kept = undefined;
-  const bytes = type.encode(message, writer).finish();
+  type.encode(message, writer);
+  const bytes = writer.finish(allocate);
   if (writer.capacityBytes <= KEPT_BYTES) kept = writer;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
