@@ -37,6 +37,8 @@ export const CLIENT_LIMITS = {
   multiplexProbeMs: 60_000,
   /** A multiplexed producer pauses while this much is unanswered. A node queues twice as much for it. */
   multiplexProduceWindowBytes: 1 * MiB,
+  /** If this many producers of a multiplexed stream await answers, each sends one small batch at a time. */
+  multiplexCrowdedCalls: 8,
   /** Requests that a node queues for all busy producers of one multiplexed stream. */
   multiplexQueuedRequestBytes: 8 * MiB,
   /** How long a failing multiplexed stream waits for the outcomes of its batches. */

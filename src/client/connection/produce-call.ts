@@ -11,6 +11,8 @@ export interface ProduceCallEvents {
 
 /** One Produce call, on its own connection or on a shared one. */
 export interface ProduceCall {
+  /** Many other producers are waiting for answers on the same connection. */
+  readonly isCrowded: boolean;
   /** `written` runs when the wait for the answer begins. The caller limits the number of unanswered requests. */
   send(request: proto.ProduceRequest, written: () => void): void;
   /** Ends the call. Nothing is reported afterwards. */
@@ -50,6 +52,7 @@ export async function openDedicatedCall(
       (error: unknown) => ended(toFlotillaError(error)),
     );
   return {
+    isCrowded: false,
     send: (request, written) => void call.send(request, written),
     close() {
       if (isOver) return;

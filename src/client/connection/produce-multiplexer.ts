@@ -17,6 +17,7 @@ const MESSAGE_BYTES = 512 * 1024;
  * meanwhile share the next. Calls take turns, one batch each.
  */
 export class ProduceMultiplexer implements ProduceCarrier {
+  readonly busy = new Set<SharedProduceCall>();
   private readonly address: string;
   private readonly stream: Stream;
   private readonly calls = new Map<number, SharedProduceCall>();
@@ -130,6 +131,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
   private remove(call: SharedProduceCall): void {
     this.calls.delete(call.id);
     this.turns.delete(call);
+    this.busy.delete(call);
     this.writing?.delete(call.id);
     if (this.calls.size === 0) this.close();
   }

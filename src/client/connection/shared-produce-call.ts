@@ -8,6 +8,8 @@ const REQUEST_BYTES_MAX = MESSAGE_BYTES_MAX - LIMITS.messageSlackBytes;
 
 /** The stream that carries a call. */
 export interface ProduceCarrier {
+  /** The calls with unanswered requests. */
+  readonly busy: Set<SharedProduceCall>;
   /** Queues the call for a turn to send. */
   enqueue(call: SharedProduceCall): void;
   end(call: SharedProduceCall): void;
@@ -27,6 +29,10 @@ export class SharedProduceCall implements ProduceCall {
     this.id = id;
     this.events = events;
     this.carrier = carrier;
+  }
+
+  get isCrowded(): boolean {
+    return this.carrier.busy.size >= LIMITS.multiplexCrowdedCalls;
   }
 
   /** The approximate size of the next request. */
@@ -58,6 +64,7 @@ export class SharedProduceCall implements ProduceCall {
     }
     this.unanswered.set(requestId, bytes.byteLength);
     this.unansweredBytes += bytes.byteLength;
+    this.carrier.busy.add(this);
     this.enqueueIfReady();
     return { bytes, written: next.written };
   }
@@ -70,6 +77,7 @@ export class SharedProduceCall implements ProduceCall {
   answered(response: proto.ProduceResponse): void {
     this.unansweredBytes -= this.unanswered.get(response.requestId) ?? 0;
     this.unanswered.delete(response.requestId);
+    if (this.unanswered.size === 0) this.carrier.busy.delete(this);
     this.enqueueIfReady();
     this.events.onResponse(response);
   }

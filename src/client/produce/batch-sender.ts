@@ -227,7 +227,7 @@ export class BatchSender implements ProduceLinkEvents {
     }
     if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
     while (!this.awaitsAnswers && this.pending.inFlightCount < this.windowLeft && link.endedWith === undefined) {
-      const batch = this.pending.sendNext(performance.now(), this.pace.answerMs);
+      const batch = this.pending.sendNext(performance.now(), this.pace.answerMs, link.isCrowded);
       if (batch === undefined) return;
       if (this.compression?.isOpen) batch.compress();
       link.send(batch, this.numbering.stamp(batch), this.answers.begin);

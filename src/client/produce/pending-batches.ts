@@ -80,11 +80,11 @@ export class PendingBatches {
    * certainly not proposed so far, has no more than `answerMs` left: an attempt whose answer comes too late would turn
    * that into an unknown outcome.
    */
-  sendNext(nowMs: number, answerMs: number): Batch | undefined {
+  sendNext(nowMs: number, answerMs: number, isCrowded = false): Batch | undefined {
     for (;;) {
       const again = this.batches.find(isUnsent);
       if (again !== undefined && !again.maybeProposed && again.expiresBefore(nowMs + answerMs)) return undefined;
-      const batch = again ?? this.closeBatch();
+      const batch = again ?? (isCrowded && this.canGrow ? undefined : this.closeBatch());
       if (batch === undefined) return undefined;
       batch.wasRepeated = batch.number !== undefined;
       batch.dropSettledCalls();
@@ -203,6 +203,15 @@ export class PendingBatches {
     }
     if (this.isEmpty) this.onEmpty();
   };
+
+  /**
+   * Whether the next batch would gain from waiting for an answer. Batches of different streams never share a log entry,
+   * and an entry costs as much as dozens of small events.
+   */
+  private get canGrow(): boolean {
+    const combinesCalls = this.callsPerBatch > 1 && this.waiting.peek()?.conditions.length === 0;
+    return combinesCalls && this.bytes < this.inFlight.size * LIMITS.clientBatchBytes;
+  }
 
   /** Closes a batch over what waits, up to the size of a batch; a larger call has one of its own. */
   private closeBatch(): Batch | undefined {

@@ -10,6 +10,8 @@ export interface ProduceLink {
   readonly address: string;
   /** Why the stream is over, if it is. */
   readonly endedWith: FlotillaError | undefined;
+  /** See `ProduceCall`. */
+  readonly isCrowded?: boolean;
   /** `written` runs when the connection has taken the batch. */
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void;
   /** Breaks the stream off. Nothing is reported afterwards. */
@@ -60,6 +62,10 @@ export class RpcProduceLink implements ProduceLink {
       onEnd: (failure) => link.onEnd(failure),
     });
     return link;
+  }
+
+  get isCrowded(): boolean {
+    return this.call?.isCrowded === true;
   }
 
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void {

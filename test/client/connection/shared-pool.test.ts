@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { LIMITS, present } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
+import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { multiplexHandlers } from '../../../src/grpc/multiplex/multiplex-session.js';
 import { proto } from '../../../src/wire/index.js';
 import { startFixture } from '../../rpc/rpc-fixture.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import { held, untilReleased } from '../../support/held.js';
+import { until } from '../../support/until.js';
 
 const EVENT = { namespace: '/a' };
 const ID = '0000000000000000000100001';
@@ -146,3 +149,26 @@ test('unanswered gets of one stream do not hold up those of another', async (con
   assert.ok((await slow).every(({ namespace }) => namespace === '/slow'));
   context.mock.timers.reset();
 });
+
+for (const [streams, counts] of [
+  [2, [1, 1, 1, 1]],
+  [LIMITS.multiplexCrowdedCalls, [1, 3]],
+] as const)
+  test(`with ${streams} busy streams, four appends take ${counts.length} batches`, async (context) => {
+    const node = only((await cluster(1)).nodes);
+    const hold = deferred<'append'>();
+    node.onBatch = () => hold.promise;
+    const clients = clientsOf(context, clientOf([node]), streams);
+    const receipts = clients.map((client) => client.produce(EVENT));
+    await until('all streams are busy', () => node.received.length === streams);
+    for (let n = 0; n < 3; n++) {
+      receipts.push(present(clients[0], 'a client').produce(EVENT));
+      await nextTurn();
+    }
+    hold.resolve('append');
+    await Promise.all(receipts);
+    assert.deepEqual(
+      node.received.slice(streams - 1).map(({ count }) => count),
+      counts,
+    );
+  });
