@@ -207,7 +207,8 @@ module.exports = {
       comment: 'what is imported stands in package.json: another package bringing it along is luck',
       severity: 'error',
       from: { path: PRODUCTION },
-      to: { dependencyTypes: ['npm-no-pkg', 'npm-unknown'] },
+      // dependency-cruiser also labels an entry in peerDependenciesMeta as npm-no-pkg.
+      to: { dependencyTypes: ['npm-no-pkg', 'npm-unknown'], dependencyTypesNot: ['npm-peer'] },
     },
     {
       name: 'no-circular-import',
