@@ -8,6 +8,7 @@ import { Reader, type ScanThreads } from '../../src/service/read/reading.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import {
+  compressBody,
   eventsOf,
   eventsToText,
   GatheredEvents,
@@ -97,9 +98,9 @@ async function read(stream: Stream, request: Read, threads?: ScanThreads): Promi
 async function streamWith(batches: readonly Parameters<typeof packBody>[0][]): Promise<Stream> {
   const cluster = new TestCluster({ founders: [1] });
   await cluster.elect(1);
-  for (const batch of batches) {
+  for (const [at, batch] of batches.entries()) {
     cluster.node(1).clock.utcOffsetMs += 10;
-    void cluster.stream(1).submit(packBody(batch));
+    void cluster.stream(1).submit(at % 2 === 0 ? compressBody(packBody(batch)) : packBody(batch));
     await cluster.settle();
   }
   return cluster.stream(1);

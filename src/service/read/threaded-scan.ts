@@ -6,6 +6,7 @@ import {
   type LogRecord,
   namespacesIn,
   packGathered,
+  plainSizeOf,
   type ScanTask,
   transferable,
 } from '../../wire/index.js';
@@ -41,7 +42,7 @@ export class ThreadedScan {
     if (threads === undefined) return false;
     const records = found.kind === 'records' ? recordsIn(range, found.records) : [];
     const count = found.kind === 'events' ? found.events.length : sum(records, ({ eventCount }) => eventCount);
-    const bytes = found.kind === 'events' ? found.bytes : sum(records, ({ payload }) => payload.byteLength);
+    const bytes = found.kind === 'events' ? found.bytes : sum(records, plainSizeOf);
     // A condition that has not reached a small limit so far will probably examine as many events again.
     const expected = this.plan.hasWhere ? limit + this.passed : limit;
     this.passed += count;
@@ -88,7 +89,7 @@ function inputOf(range: ReadRange, found: LogMatches): ScanTask['input'] {
 }
 
 function bytesOf(found: LogMatches): number {
-  return found.kind === 'events' ? found.bytes : sum(found.records, ({ bytes }) => bytes.byteLength);
+  return found.kind === 'events' ? found.bytes : sum(found.records, plainSizeOf);
 }
 
 /** Packing cannot be interrupted, and its format limits the distance between counters. */
