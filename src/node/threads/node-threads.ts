@@ -5,7 +5,11 @@ import type { NodeParts } from '../node-parts.js';
 import { ThreadPool } from './thread-pool.js';
 
 /** Sizes a node's pool from `--threads`, the available cores and the limit of open files. */
-export function threadPoolOf({ config, metrics, logging }: Pick<NodeParts, 'config' | 'logging' | 'metrics'>): ThreadPool {
+export function threadPoolOf({
+  config,
+  metrics,
+  logging,
+}: Pick<NodeParts, 'config' | 'logging' | 'metrics'>): ThreadPool {
   const logger = logging.logger('api');
   const wanted = config.threads ?? Math.min(availableParallelism(), LIMITS.defaultThreadsMax);
   const size = wanted === 0 ? 0 : Math.min(wanted, processBudget().threads);
