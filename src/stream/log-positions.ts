@@ -1,4 +1,10 @@
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
+import { type Clock, systemClock } from '../raft-group/index.js';
+
+/** The time on the clock that dates incoming calls. That stays the real one when a test cluster skips time. */
+export function arrivalMs(clock: Clock): number {
+  return (clock.isExact === true ? systemClock : clock).nowMs();
+}
 
 /**
  * How far this node knew the log to reach at times gone by. A batch that was handed to a leader later than that stands

@@ -43,7 +43,7 @@ import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js
 import { EventIndex, Search, type SearchOptions } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
-import { LogPositions } from './log-positions.js';
+import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeKeeper } from './log-time-keeper.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
@@ -93,7 +93,7 @@ export class Stream {
     this.group = group;
     this.options = options;
     this.startedMs = clock.nowMs();
-    const positions = new LogPositions(clock.nowMs(), this.state.appliedIndex);
+    const positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     this.positions = positions;
     const observer = streamObserver?.index;
     const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal });
@@ -125,7 +125,7 @@ export class Stream {
     group.listen({
       turned: () => {
         const { appliedIndex, begin } = this.state;
-        positions.note(clock.nowMs(), appliedIndex);
+        positions.note(arrivalMs(clock), appliedIndex);
         index.notice();
         scheduler.notice();
         retention.notice();

@@ -29,6 +29,8 @@ export class Timeline {
   private stuckAt: number | undefined;
   /** Halves with each timeout in one advance, because a hung handler blocks every redelivery too. */
   private handlerWaitMs = HANDLER_WAIT_MS;
+  /** The last wait for an idle cluster reached its limit. */
+  private isBusy = false;
   private isInterrupted = false;
 
   constructor(network: MemoryNetwork) {
@@ -63,7 +65,9 @@ export class Timeline {
       const { records } = this;
       if (records !== quiet.records) quiet = { records, steps: 0, ms: 0 };
       const leastMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
-      const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, leastMs)));
+      // Under continuous load each step is slow, so their length doubles.
+      const loadMs = this.isBusy ? ms - leftMs : 0;
+      const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, leastMs, loadMs)));
       leftMs -= stepMs;
       quiet.ms += stepMs;
       streamClock.skip(stepMs);
@@ -78,18 +82,20 @@ export class Timeline {
   /** Resolves when the work in progress is done. That includes commit notices, which leaders send after a delay. */
   async idle(): Promise<void> {
     await this.quiet(BUSY_TURNS);
-    for (let round = 0; round < COMMIT_ROUNDS && this.awaitsCommit; round++) {
+    for (let round = 0; round < COMMIT_ROUNDS && !this.isBusy && this.awaitsCommit; round++) {
       this.raftClock.skip(LIMITS.commitNoticeMs);
       await this.quiet(BUSY_TURNS);
     }
   }
 
   private async quiet(turnsMax: number): Promise<void> {
-    for (let turns = 0, quiet = 0; quiet < QUIET_TURNS && turns < turnsMax; turns++) {
+    let quiet = 0;
+    for (let turns = 0; quiet < QUIET_TURNS && turns < turnsMax; turns++) {
       const before = this.activity;
       await nextTurn();
       quiet = this.activity === before ? quiet + 1 : 0;
     }
+    this.isBusy = quiet < QUIET_TURNS;
   }
 
   /** Ends current and future waits. */

@@ -85,3 +85,26 @@ test('advancing retries a failed webhook', async (context) => {
   await cluster.advanceTime(DAY);
   assert.ok(receiver.requests.length >= 3);
 });
+
+test('clients continue after their producers have expired', async () => {
+  await using cluster = await createTestCluster();
+  const idle = [cluster.connect(), cluster.connect().forStream('default')];
+  for (const client of idle) await client.produce({ namespace: '/idle', data: 'early' });
+  // One record ages a producer by at most an hour.
+  for (let hours = 0; hours < 200; hours++) {
+    await cluster.advanceTime(HOUR);
+    await cluster.client.produce({ namespace: '/busy' });
+  }
+  for (const client of [...idle, cluster.connect()]) await client.produce({ namespace: '/idle', data: 'late' });
+  assert.equal((await textsOf(cluster.client.read({ glob: '/idle' }))).join(), 'early,early,late,late,late');
+});
+
+test('an advance ends while the application produces continuously', async () => {
+  await using cluster = await createTestCluster();
+  const startMs = cluster.now();
+  const advancing = cluster.advanceTime(DAY);
+  let count = 0;
+  for (; cluster.now() < startMs + DAY; count++) await cluster.client.produce({ namespace: '/a' });
+  await advancing;
+  assert.equal((await cluster.client.stream()).events, count);
+});
