@@ -58,6 +58,16 @@ test('compression preserves every event and the exact plain body', () => {
   fc.assert(property, { numRuns: 50 });
 });
 
+test('a stored compressed body stays readable', () => {
+  const body = Buffer.from(
+    'msQJAjJOAADoOomvAZGiL2HAzU4gxDIXABcAg/8fAKDCxNgADlzHSG02gAtwmN32BsCDDwcAoMLE2AAOXMdIbTaAC3CY3boAwMDA' + 'wMA=',
+    'base64',
+  );
+  const stored = { body, count: 1, checksum: crc32(body) };
+  check(stored);
+  assert.deepEqual(decompressBody(stored), bodyOf(Buffer.alloc(20_000, 'ab')));
+});
+
 test('small and incompressible batches stay plain', () => {
   const mostlyRandom = bodyOf(text(BLOCK_BYTES), randomBytes(20 * BLOCK_BYTES));
   for (const plain of [bodyOf(text(2000)), bodyOf(randomBytes(100_000)), mostlyRandom])

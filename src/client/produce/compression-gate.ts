@@ -1,7 +1,9 @@
 import { LIMITS } from '../../base/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/attempts.js';
+
+/** The first cluster version that stores compressed batches. */
+const REQUIRED_VERSION = 4;
 
 /** The pause between checks starts short, because a new cluster activates its version within moments. */
 const FIRST_PAUSE_MS = 100;
@@ -33,7 +35,7 @@ export class CompressionGate {
     try {
       const call = { timeoutMs: Math.min(LIMITS.clientOverdueMs, Math.ceil(timeoutMs / 4)), signal: closing };
       const { activeVersion } = await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call);
-      this.isOpen = activeVersion >= VERSION_4;
+      this.isOpen = activeVersion >= REQUIRED_VERSION;
     } catch {
       // Plain batches always work, and sending them reports any problem with the node.
       pool.dropIfBroken(connection);
