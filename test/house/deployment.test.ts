@@ -79,7 +79,7 @@ test('compose: ports are published on 127.0.0.1 only, and once each', () => {
   const published = Object.values(compose.services).flatMap(({ ports }) => ports);
   for (const port of published) assert.match(port, /^127\.0\.0\.1:\d+:\d+$/);
   const outside = published.map((port) => port.split(':')[1]);
-  assert.deepEqual(outside, ['3000', '4000', '3001', '4001', '3002', '4002', '9090']);
+  assert.deepEqual(outside, ['3000', '4000', '3001', '4001', '3002', '4002', '9090', '3300']);
 });
 
 test('compose: every network and named volume is declared, and each node has a volume of its own', () => {
@@ -87,7 +87,7 @@ test('compose: every network and named volume is declared, and each node has a v
     for (const network of networks) assert.ok(Object.hasOwn(compose.networks, network), network);
     for (const volume of volumes) {
       const [source = ''] = volume.split(':');
-      const found = source.startsWith('./')
+      const found = source.startsWith('.')
         ? existsSync(join(ROOT, 'cluster-examples/docker-compose', source))
         : Object.hasOwn(compose.volumes, source);
       assert.ok(found, volume);
