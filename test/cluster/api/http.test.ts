@@ -30,7 +30,7 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [
     /"secret":"whsec_/,
     /"timeoutMs":3000/,
-    /"pausedFor":"somebody/,
+    /"pausedFor":"requested/,
     /"pausedFor":"",/,
     /"deliveries":\[\]\}/,
     /^\{\}$/m,
