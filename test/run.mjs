@@ -38,7 +38,7 @@ process.chdir(ROOT);
 for (const name of Object.keys(process.env)) {
   if (name.startsWith('FLOTILLA_') || name === 'NODE_TEST_CONTEXT') Reflect.deleteProperty(process.env, name);
 }
-process.env['XDG_CONFIG_HOME'] = join(ROOT, 'no-configuration');
+process.env['XDG_CONFIG_HOME'] = join(ROOT, '.setup/no-configuration');
 process.env['COMPILED_TESTS'] = compiledPath('');
 const { run } = await import('node:test');
 const { spec: Spec } = await import('node:test/reporters');
