@@ -109,7 +109,7 @@ export class Workload {
   }
 
   private async keepBusy(ledger: Ledger): Promise<void> {
-    const client = this.cluster.client({ ...this.access, stream: ledger.stream });
+    const client = this.cluster.client({ ...this.access, stream: ledger.stream, connectTimeoutMs: SETTLE_MS });
     const group = client.group('work', GROUP);
     await group.create();
     const { signal } = this.reading;
