@@ -6,6 +6,7 @@ exports:
   flotilla type BackupSummary: $BackupSummary
   flotilla type Caller: $Caller
   flotilla type ConfigInput: $ConfigInput
+  flotilla type ConnectOptions: $ConnectOptions
   flotilla type Context:
     Map<0>: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ]
     Map<1>: string
@@ -48,6 +49,7 @@ exports:
     replace-after?: [ string, "true", { Array<0>: string } ]
     segment-bytes?: [ string, "true", { Array<0>: string } ]
     status-log?: [ string, "true", { Array<0>: string } ]
+    threads?: [ string, "true", { Array<0>: string } ]
     tls-cert?: [ string, "true", { Array<0>: string } ]
     tls-key?: [ string, "true", { Array<0>: string } ]
     watchdog-timeout?: [ string, "true", { Array<0>: string } ]
@@ -307,6 +309,7 @@ exports:
                         '"SEQUENCE_GAP"',
                         '"SEQUENCE_REUSED"',
                         '"SHUTTING_DOWN"',
+                        '"STORE_CLOSED"',
                         '"TOO_MANY_REQUESTS"',
                         '"UNAUTHENTICATED"',
                         '"UNEXPECTED_EVENT"',
@@ -327,7 +330,17 @@ exports:
     segmentsRepaired: Counter
     streamBytes: Gauge
     streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
+    threads:
+      {
+        failures: Counter,
+        fallbacks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } },
+        limit: Gauge,
+        pending: Gauge,
+        running: Gauge,
+        tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
+      }
   flotilla type NewBatch: $NewBatch
+  flotilla type OpenOptions: $OpenOptions
   flotilla type OptionName:
     [
       '"actor-id"',
@@ -359,6 +372,7 @@ exports:
       '"replace-after"',
       '"segment-bytes"',
       '"status-log"',
+      '"threads"',
       '"tls-cert"',
       '"tls-key"',
       '"watchdog-timeout"',
@@ -377,6 +391,7 @@ exports:
   flotilla type ServerOption: $ServerOption
   flotilla type Service: $Service
   flotilla type StoppedNodeAddress: $StoppedNodeAddress
+  flotilla type Store: $Store
   flotilla type SurvivingStream: $SurvivingStream
   flotilla type Survivor: $Survivor
   flotilla type Verification: $Verification
@@ -413,6 +428,7 @@ exports:
         '"replace-after"',
         '"segment-bytes"',
         '"status-log"',
+        '"threads"',
         '"tls-cert"',
         '"tls-key"',
         '"watchdog-timeout"',
@@ -426,6 +442,7 @@ exports:
   flotilla value createMetrics:
     ():
       {
+        arg0?: { ownsProcess?: boolean },
         returns:
           {
             appendSeconds: Histogram,
@@ -678,6 +695,7 @@ exports:
                                 '"SEQUENCE_GAP"',
                                 '"SEQUENCE_REUSED"',
                                 '"SHUTTING_DOWN"',
+                                '"STORE_CLOSED"',
                                 '"TOO_MANY_REQUESTS"',
                                 '"UNAUTHENTICATED"',
                                 '"UNEXPECTED_EVENT"',
@@ -697,7 +715,16 @@ exports:
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
-            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
+            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } },
+            threads:
+              {
+                failures: Counter,
+                fallbacks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } },
+                limit: Gauge,
+                pending: Gauge,
+                running: Gauge,
+                tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
+              }
           }
       }
   flotilla value dumpStopped:
@@ -736,6 +763,7 @@ exports:
             '"replace-after"',
             '"segment-bytes"',
             '"status-log"',
+            '"threads"',
             '"tls-cert"',
             '"tls-key"',
             '"watchdog-timeout"',
@@ -774,6 +802,8 @@ exports:
       }
   flotilla value nodesIn:
     (): { arg0: string, returns: { Promise<0>: { Array<0>: number } } }
+  flotilla value open:
+    (): { arg0: $OpenOptions, returns: { Promise<0>: $Store } }
   flotilla value optionOf:
     ():
       {
@@ -808,6 +838,7 @@ exports:
             '"replace-after"',
             '"segment-bytes"',
             '"status-log"',
+            '"threads"',
             '"tls-cert"',
             '"tls-key"',
             '"watchdog-timeout"',
@@ -1084,6 +1115,7 @@ exports:
                                 '"SEQUENCE_GAP"',
                                 '"SEQUENCE_REUSED"',
                                 '"SHUTTING_DOWN"',
+                                '"STORE_CLOSED"',
                                 '"TOO_MANY_REQUESTS"',
                                 '"UNAUTHENTICATED"',
                                 '"UNEXPECTED_EVENT"',
@@ -1103,7 +1135,16 @@ exports:
             scrubbedBytes: Counter,
             segmentsRepaired: Counter,
             streamBytes: Gauge,
-            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } }
+            streams: { set: { (): { arg0: [ '"candidate"', '"follower"', '"leader"', '"learner"' ], arg1: number, returns: void } } },
+            threads:
+              {
+                failures: Counter,
+                fallbacks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } },
+                limit: Gauge,
+                pending: Gauge,
+                running: Gauge,
+                tasks: { inc: { (): { arg0: { task: [ '"decode"', '"scan"' ] }, arg1?: number, returns: void } } }
+              }
           },
         arg3?: $TestOptions,
         returns: { Promise<0>: $RunningNode }
@@ -1133,9 +1174,11 @@ exports:
   flotilla/client type CatalogueCopy: $CatalogueCopy
   flotilla/client type Channel: $Channel
   flotilla/client type ChannelInfo: $ChannelInfo
+  flotilla/client type CheckpointStore: $CheckpointStore
   flotilla/client type ClientOptions: $ClientOptions
   flotilla/client type ConsumerGroup: $ConsumerGroup
   flotilla/client type Delivery: $Delivery
+  flotilla/client type DiagnoseOptions: $DiagnoseOptions
   flotilla/client type ErrorCode:
     [
       '"ALREADY_EXISTS"',
@@ -1168,6 +1211,7 @@ exports:
       '"SEQUENCE_GAP"',
       '"SEQUENCE_REUSED"',
       '"SHUTTING_DOWN"',
+      '"STORE_CLOSED"',
       '"TOO_MANY_REQUESTS"',
       '"UNAUTHENTICATED"',
       '"UNEXPECTED_EVENT"',
@@ -1185,6 +1229,7 @@ exports:
   flotilla/client type Evolve:
     (): { arg0: generic, arg1: generic, returns: generic }
   flotilla/client type ExpectedLast: $ExpectedLast
+  flotilla/client type Finding: $Finding
   flotilla/client type FlotillaClient: $FlotillaClient
   flotilla/client type FlotillaError: $FlotillaError
   flotilla/client type Grant: $Grant
@@ -1206,13 +1251,24 @@ exports:
   flotilla/client type NewToken: $NewToken
   flotilla/client type NodeStatus: $NodeStatus
   flotilla/client type NonDurableEventJson: $NonDurableEventJson
+  flotilla/client type PageOptions: $PageOptions
   flotilla/client type ParkedEvent: $ParkedEvent
   flotilla/client type ParkedOptions: $ParkedOptions
   flotilla/client type Permission: $Permission
   flotilla/client type Producer: $Producer
+  flotilla/client type Projection: $Projection
+  flotilla/client type ProjectionContext: $ProjectionContext
+  flotilla/client type ProjectionHandler:
+    (): { arg0: { Array<0>: generic }, arg1: { (of): $ProjectionContext, <0>: generic }, returns: unknown }
+  flotilla/client type ProjectionInfo: $ProjectionInfo
+  flotilla/client type ProjectionOptions: $FilterOptions
+  flotilla/client type ProjectionProgress: $ProjectionProgress
+  flotilla/client type ProjectionRunOptions: $ProjectionRunOptions
+  flotilla/client type ProjectionWaitOptions: $ProjectionWaitOptions
   flotilla/client type QuarantinedReplica: $QuarantinedReplica
   flotilla/client type ReadOptions: $ReadOptions
   flotilla/client type ReadStarted: $ReadStarted
+  flotilla/client type RebuildOptions: $RebuildOptions
   flotilla/client type Receipt: $Receipt
   flotilla/client type Replica: $Replica
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
@@ -1223,6 +1279,7 @@ exports:
   flotilla/client type RunOptions: $RunOptions
   flotilla/client type ScheduledOptions: $ScheduledOptions
   flotilla/client type SecretOptions: $SecretOptions
+  flotilla/client type SnapshotOptions: $SnapshotOptions
   flotilla/client type StandardSchema: $StandardSchema
   flotilla/client type StreamChanges: $StreamChanges
   flotilla/client type StreamInfo: $StreamInfo
@@ -1291,6 +1348,7 @@ exports:
             '"SEQUENCE_GAP"',
             '"SEQUENCE_REUSED"',
             '"SHUTTING_DOWN"',
+            '"STORE_CLOSED"',
             '"TOO_MANY_REQUESTS"',
             '"UNAUTHENTICATED"',
             '"UNEXPECTED_EVENT"',
@@ -1298,10 +1356,11 @@ exports:
             '"UPGRADE_NEEDED"'
           ],
         arg1: string,
-        arg2?: { cause?: unknown, leader?: string, retryAfterMs?: number },
+        arg2?: { cause?: unknown, hadNoEffect?: boolean, leader?: string, retryAfterMs?: number },
         returns: $FlotillaError
       }
   flotilla/client value Producer: {}
+  flotilla/client value Projection: {}
   flotilla/client value Receipt:
     new(): { arg0: $EventId, arg1: number, arg2: $ReceiptEntry, arg3?: boolean, returns: $Receipt }
   flotilla/client value TypedClient: {}
@@ -1362,7 +1421,7 @@ exports:
         arg0:
           {
             readCatalogue: { (): { arg0?: $CallOptions, returns: { Promise<0>: $CatalogueCopy } } },
-            streams: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
+            streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
           },
         returns: { Promise<0>: $CatalogueListing }
       }
@@ -1391,6 +1450,10 @@ exports:
       }
   flotilla/offline value verifyNode:
     (): { arg0: $StoppedNodeAddress, arg1?: $OnProgress, returns: { Promise<0>: $Verification } }
+  flotilla/testing type TestCluster: $TestCluster
+  flotilla/testing type TestClusterOptions: $TestClusterOptions
+  flotilla/testing value createTestCluster:
+    (): { arg0?: $TestClusterOptions, returns: { Promise<0>: $TestCluster } }
 types:
   $Access:
     (class): "true"
@@ -1410,12 +1473,12 @@ types:
       }
     deleteUser: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     key: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
-    keys: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
+    keys: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
     revokeKey: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     rotateKey: { (): { arg0: string, arg1?: $RotationOptions, returns: { Promise<0>: string } } }
     setPassword: { (): { arg0: string, arg1: string, arg2?: $CallOptions, returns: { Promise<0>: void } } }
     user: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
-    users: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
+    users: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
   $AccessOptions:
     apiKey?: string
     ca?: string
@@ -1449,6 +1512,13 @@ types:
   $AccountOptions:
     rateLimits?: { Array<0>: string }
     signal?: AbortSignal
+  $AcquireProjectionRequest:
+    create: boolean
+    filter: [ $Filter, undefined ]
+    instance: string
+    leaseMs: number
+    name: string
+    stream: string
   $ActivityUseCases:
     (class): "true"
     get: { (): { arg0: $Caller, returns: { Promise<0>: $ClusterActivity } } }
@@ -1470,9 +1540,19 @@ types:
   $AggregateOptions:
     clone?: { (): { arg0: generic, returns: generic } }
     history?: [ '"complete"', '"partial"' ]
+    snapshot?: { (of): $SnapshotOptions, <0>: generic }
   $AggregateScope:
     - string
     - { glob: [ string, { Array<0>: string } ] }
+  $AggregateSnapshot:
+    firstCounter: number
+    key: Uint8Array
+    lastId: $EventId
+    lastIndex: number
+    state: Uint8Array
+  $AggregateUseCases:
+    (class): "true"
+    saveSnapshot: { (): { arg0: $Caller, arg1: $NewSnapshot, arg2?: AbortSignal, returns: { Promise<0>: void } } }
   $ApiKey:
     createdMs: number
     hash: string
@@ -1645,9 +1725,17 @@ types:
     filter: $StoredFilter
     madeAt: number
     name: string
+  $CheckpointCommit:
+    checkpoint: string
+    expected: string
+  $CheckpointStore:
+    compareAndSet: { (): { arg0: generic, arg1: string, arg2: string, returns: [ boolean, { Promise<0>: boolean } ] } }
+    load: { (): { returns: [ "null", string, undefined, { Promise<0>: [ "null", string, undefined ] } ] } }
+    transaction: { (): { arg0: { (): { arg0: generic, returns: { Promise<0>: void } } }, returns: { Promise<0>: unknown } } }
   $ClientOptions:
     apiKey?: string
     ca?: string
+    compression?: boolean
     connectTimeoutMs?: number
     followLeader?: boolean
     hosts?: [ string, { Array<0>: string } ]
@@ -1685,6 +1773,7 @@ types:
     nodes: { Array<0>: $NodeStatus_2 }
   $ClusterUseCases:
     (class): "true"
+    activeVersion: { (): { arg0: $Caller, returns: { Promise<0>: number } } }
     balance: { (): { arg0: $Caller, arg1?: { dryRun?: boolean }, returns: { Promise<0>: { Array<0>: $StreamMove_2 } } } }
     drain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: { Array<0>: string } } } }
     endDrain: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: void } } }
@@ -1741,6 +1830,7 @@ types:
         replace-after?: [ string, "true", { Array<0>: string } ],
         segment-bytes?: [ string, "true", { Array<0>: string } ],
         status-log?: [ string, "true", { Array<0>: string } ],
+        threads?: [ string, "true", { Array<0>: string } ],
         tls-cert?: [ string, "true", { Array<0>: string } ],
         tls-key?: [ string, "true", { Array<0>: string } ],
         watchdog-timeout?: [ string, "true", { Array<0>: string } ],
@@ -1753,6 +1843,15 @@ types:
     members?: { Array<0>: $ReplicaSeat }
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
+  $ConnectOptions:
+    compression?: boolean
+    connectTimeoutMs?: number
+    followLeader?: boolean
+    maxEventBytes?: number
+    onRetry?: { (): { arg0: $Retry_2, returns: void } }
+    onUnknown?: [ '"fail"', '"retry"' ]
+    stream?: string
+    timeoutMs?: number
   $ConsumerGroup:
     (class): "true"
     Symbol.asyncIterator: { (): { returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
@@ -1846,6 +1945,9 @@ types:
     writeBufferBytes: number
   $DatabaseReader:
     get: { (): { arg0: number, returns: { Promise<0>: [ Uint8Array, undefined ] } } }
+  $DeleteProjectionRequest:
+    name: string
+    stream: string
   $Delivery:
     (class): "true"
     acknowledge: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
@@ -1861,6 +1963,18 @@ types:
     attempt: number
     event: $Event_2
     id: number
+  $DiagnoseOptions:
+    signal?: AbortSignal
+    stalledAfterMs?: number
+  $Diagnostics:
+    checkedNodes: { Array<0>: $Member }
+    findings: { Array<0>: $Finding }
+  $DiagnosticsRequest:
+    stalledAfterMs?: number
+  $DiagnosticsUseCases:
+    (class): "true"
+    diagnose: { (): { arg0: $Caller, arg1?: $DiagnosticsRequest, returns: { Promise<0>: $Diagnostics } } }
+    report: { (): { arg0: $Caller, arg1?: $DiagnosticsRequest, returns: { Promise<0>: $NodeReport } } }
   $Disk:
     budget?: $DiskBudget
     checkDatabase?: { (): { arg0: string, arg1: $IndexRange, returns: { Promise<0>: [ $DatabaseFault, undefined ] } } }
@@ -1907,6 +2021,14 @@ types:
   $DumpedEnd:
     beyondCommit: boolean
     leftOut: boolean
+  $EncodedEvents:
+    bytes: Uint8Array
+    count: number
+    eventBytes: number
+    lastId: $EventId
+  $EncodedSink:
+    format: $EventFormat
+    send: { (): { arg0: $EncodedEvents, returns: [ undefined, { Promise<0>: void } ] } }
   $Event:
     (class): "true"
     actor: number
@@ -1931,6 +2053,7 @@ types:
     decode: { (): { arg0: $Event, returns: generic } }
     encode: { (): { arg0: { Array<0>: generic }, returns: { Array<0>: $EventInput } } }
     globs: { Array<0>: string }
+  $EventFormat: [ '"cloud-events"', '"json"', '"ndjson"', '"protobuf"', '"sse"' ]
   $EventId:
     actor: number
     counter: number
@@ -2001,6 +2124,12 @@ types:
     namespace: string
   $FileOptions:
     isJournal?: boolean
+  $Filter:
+    exclude: { Array<0>: string }
+    globs: { Array<0>: string }
+    ignoreCase: boolean
+    types: { Array<0>: string }
+    where: { Array<0>: string }
   $FilterOptions:
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
@@ -2013,6 +2142,13 @@ types:
     ignoreCase?: boolean
     types?: { Array<0>: string }
     where?: { Array<0>: string }
+  $Finding:
+    check: string
+    command: string
+    evidence: string
+    node?: number
+    severity: [ '"failure"', '"warning"' ]
+    stream?: string
   $FlotillaClient:
     (class): "true"
     Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
@@ -2032,7 +2168,7 @@ types:
     balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
     cancelScheduled: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     channel: { (): { arg0: string, returns: $Channel } }
-    channels: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
+    channels: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
     close: { (): { returns: { Promise<0>: void } } }
     createStream:
       {
@@ -2053,16 +2189,20 @@ types:
           }
       }
     deleteStream: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    diagnose: { (): { arg0?: $DiagnoseOptions, returns: { Promise<0>: { Array<0>: $Finding } } } }
     drainMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: string } } } }
     drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     endDrain: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    forStream: { (): { arg0: string, returns: $FlotillaClient } }
     formCluster: { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $Event } } }
     group: { (): { arg0: string, arg1?: $GroupOptions, returns: { (of): $ConsumerGroup, <0>: $Event, <1>: $EventInput } } }
-    groups: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
+    groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
     openProducer: { (): { arg0?: string, arg1?: $CallOptions, returns: { Promise<0>: $Producer } } }
     produce: { (): { arg0: $EventInput, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    projection: { (): { arg0: string, arg1?: $FilterOptions, returns: { (of): $Projection, <0>: $Event } } }
+    projections: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ProjectionInfo } } } }
     publish: { (): { arg0: { Array<0>: $EventInput }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
     read: { (): { arg0?: $ReadOptions, returns: $EventIterator } }
     readBatches: { (): { arg0?: $ReadOptions, returns: { AsyncGenerator<0>: { Array<0>: $Event } } } }
@@ -2078,7 +2218,7 @@ types:
     setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
-    streams: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
+    streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
     tail:
       {
         ():
@@ -2117,7 +2257,7 @@ types:
     transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }
     typed: { (): { arg0: { (of): $EventDefinitions, <0>: generic }, returns: { (of): $TypedClient, <0>: generic } } }
     webhook: { (): { arg0: string, returns: $Webhook } }
-    webhooks: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
+    webhooks: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
     writable: boolean
   $FlotillaError:
     (class): "true"
@@ -2153,12 +2293,14 @@ types:
         '"SEQUENCE_GAP"',
         '"SEQUENCE_REUSED"',
         '"SHUTTING_DOWN"',
+        '"STORE_CLOSED"',
         '"TOO_MANY_REQUESTS"',
         '"UNAUTHENTICATED"',
         '"UNEXPECTED_EVENT"',
         '"UNREACHABLE"',
         '"UPGRADE_NEEDED"'
       ]
+    hadNoEffect?: "true"
     leader: [ string, undefined ]
     name: '"FlotillaError"'
     retryAfterMs: [ number, undefined ]
@@ -2167,12 +2309,17 @@ types:
   $Founding:
     clusterId: string
     membership: $Configuration
+  $GetProjectionRequest:
+    name: string
+    stream: string
+    waitFor: string
   $GetRequest:
     id: string
     incarnation?: string
     stream: string
   $Grant:
     actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"consumer"', '"manage"', '"monitor"', '"producer"', '"read"' ] }
+    groups?: { Array<0>: string }
     namespaces?: { Array<0>: string }
     streams?: { Array<0>: string }
   $GroupChanges:
@@ -2408,6 +2555,8 @@ types:
     leaderOnly?: boolean
     stream: string
     tracksLeases?: boolean
+  $ListProjectionsRequest:
+    stream: string
   $LogCopy:
     checkpoint: Uint8Array
     records: { (): { returns: { AsyncIterable<0>: { Array<0>: { bytes: Uint8Array } } } } }
@@ -2457,6 +2606,7 @@ types:
     kind:
       [
         '"active-version"',
+        '"aggregate-snapshot"',
         '"api-key-revoked"',
         '"api-key-secret"',
         '"api-key"',
@@ -2477,6 +2627,7 @@ types:
         '"member"',
         '"no-op"',
         '"producer"',
+        '"projection"',
         '"settings"',
         '"stream-deleted"',
         '"stream-restored"',
@@ -2628,6 +2779,14 @@ types:
     maxInFlight?: number
     maxInFlightPerMember?: number
     order?: [ '"all"', '"namespace"', '"none"' ]
+  $NewSnapshot:
+    firstCounter: number
+    globs: { Array<0>: string }
+    incarnation: string
+    lastId: string
+    snapshotKey: string
+    state: Uint8Array
+    stream: string
   $NewStreamOptions:
     deadLetters?: boolean
     maxAgeMs?: [ "null", number ]
@@ -2654,6 +2813,15 @@ types:
     settings: $WebhookSettings
     start: $GroupStart_2
     stream: string
+  $NodeReport:
+    actorId: number
+    clocks: { Array<0>: $PeerClock }
+    clusterId: string
+    findings: { Array<0>: $Finding }
+    highestVersion: number
+    linkedActorIds: { Array<0>: number }
+    replicas: { Array<0>: $ReplicaReport }
+    version: string
   $NodeRole: [ '"candidate"', '"follower"', '"leader"', '"learner"', '"unknown"' ]
   $NodeStatus:
     actorId: number
@@ -2726,6 +2894,50 @@ types:
     requestId: string
   $OnProgress:
     (): { arg0: { file: string, records: number }, returns: void }
+  $OpenOptions:
+    actorId?: number
+    dataDir: string
+    flags?:
+      {
+        actor-id?: [ number, string, boolean, { Array<0>: string } ],
+        advertise?: [ number, string, boolean, { Array<0>: string } ],
+        cluster-key?: [ number, string, boolean, { Array<0>: string } ],
+        config?: [ number, string, boolean, { Array<0>: string } ],
+        cors-origin?: [ number, string, boolean, { Array<0>: string } ],
+        data-dir?: [ number, string, boolean, { Array<0>: string } ],
+        election-timeout?: [ number, string, boolean, { Array<0>: string } ],
+        heartbeat-interval?: [ number, string, boolean, { Array<0>: string } ],
+        host?: [ number, string, boolean, { Array<0>: string } ],
+        http-port?: [ number, string, boolean, { Array<0>: string } ],
+        insecure?: [ number, string, boolean, { Array<0>: string } ],
+        log-dest?: [ number, string, boolean, { Array<0>: string } ],
+        log?: [ number, string, boolean, { Array<0>: string } ],
+        max-age?: [ number, string, boolean, { Array<0>: string } ],
+        max-bytes?: [ number, string, boolean, { Array<0>: string } ],
+        max-cache-memory?: [ number, string, boolean, { Array<0>: string } ],
+        max-event-bytes?: [ number, string, boolean, { Array<0>: string } ],
+        max-events?: [ number, string, boolean, { Array<0>: string } ],
+        max-token-age?: [ number, string, boolean, { Array<0>: string } ],
+        metrics-public?: [ number, string, boolean, { Array<0>: string } ],
+        metrics-streams?: [ number, string, boolean, { Array<0>: string } ],
+        min-free-space?: [ number, string, boolean, { Array<0>: string } ],
+        no-console?: [ number, string, boolean, { Array<0>: string } ],
+        peer-addr?: [ number, string, boolean, { Array<0>: string } ],
+        port?: [ number, string, boolean, { Array<0>: string } ],
+        rate-limit?: [ number, string, boolean, { Array<0>: string } ],
+        replace-after?: [ number, string, boolean, { Array<0>: string } ],
+        segment-bytes?: [ number, string, boolean, { Array<0>: string } ],
+        status-log?: [ number, string, boolean, { Array<0>: string } ],
+        threads?: [ number, string, boolean, { Array<0>: string } ],
+        tls-cert?: [ number, string, boolean, { Array<0>: string } ],
+        tls-key?: [ number, string, boolean, { Array<0>: string } ],
+        watchdog-timeout?: [ number, string, boolean, { Array<0>: string } ],
+        webhook-allow?: [ number, string, boolean, { Array<0>: string } ]
+      }
+    host?: string
+    httpPort?: number
+    peers?: { Array<0>: string }
+    port?: number
   $OpenedAs:
     epoch: number
     id: number
@@ -2735,6 +2947,10 @@ types:
     body: Uint8Array
     checksum: number
     count: number
+  $PageOptions:
+    after?: string
+    limit?: number
+    signal?: AbortSignal
   $ParkedEvent:
     attempts: number
     copyId: string
@@ -2772,12 +2988,12 @@ types:
     incarnation?: string
     stamp?: $ProducerStamp
     stream: string
+  $PeerClock:
+    actorId: number
+    skewMs: number
   $Permission:
     actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] }
-    namespaces: { Array<0>: string }
-    streams: { Array<0>: string }
-  $Permission_2:
-    actions: { Array<0>: string }
+    groups?: { Array<0>: string }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
   $Placement:
@@ -2819,6 +3035,86 @@ types:
       {
         (): { arg0: { (): { arg0: $NumberedBatch, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
+  $Projection:
+    (class): "true"
+    delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
+    info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $ProjectionInfo } } }
+    name: string
+    rebuild: { (): { arg0?: $RebuildOptions, returns: { Promise<0>: void } } }
+    run:
+      {
+        ():
+          {
+            arg0: { (): { arg0: { Array<0>: generic }, arg1: { (of): $ProjectionContext, <0>: generic }, returns: unknown } },
+            arg1?: { (of): $ProjectionRunOptions, <0>: generic },
+            returns: { Promise<0>: void }
+          }
+      }
+    seek: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    waitFor: { (): { arg0?: string, arg1?: $ProjectionWaitOptions, returns: { Promise<0>: void } } }
+  $ProjectionContext:
+    signal: AbortSignal
+    transaction: generic
+  $ProjectionInfo:
+    checkpoint: [ string, undefined ]
+    exclude: { Array<0>: string }
+    glob: { Array<0>: string }
+    ignoreCase: boolean
+    instance: [ string, undefined ]
+    lag: number
+    name: string
+    type: { Array<0>: string }
+    where: { Array<0>: string }
+  $ProjectionProgress:
+    end: number
+    position: number
+  $ProjectionRunOptions:
+    batchSize?: number
+    checkpoint?: { (of): $CheckpointStore, <0>: generic }
+    leaseMs?: number
+    onActive?: { (): { arg0: boolean, returns: void } }
+    onError?: { (): { arg0: unknown, returns: unknown } }
+    onProgress?: { (): { arg0: $ProjectionProgress, returns: void } }
+    reset?: { (): { arg0: { (of): $ProjectionContext, <0>: generic }, returns: unknown } }
+    signal?: AbortSignal
+  $ProjectionStatus:
+    checkpoint: string
+    endCounter: number
+    epoch: number
+    filter: $StoredFilter
+    generation: number
+    incarnation: string
+    instance: string
+    leaseMs: number
+    name: string
+    pending: [ '""', '"create"', '"rebuild"', '"seek"' ]
+  $ProjectionUseCases:
+    (class): "true"
+    acquire:
+      {
+        (): { arg0: $Caller, arg1: $AcquireProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } }
+      }
+    delete: { (): { arg0: $Caller, arg1: $DeleteProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    list:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: $ListProjectionsRequest,
+            arg2?: AbortSignal,
+            returns: { Promise<0>: { Array<0>: $ProjectionStatus } }
+          }
+      }
+    reset: { (): { arg0: $Caller, arg1: $ResetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    show: { (): { arg0: $Caller, arg1: $GetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } } }
+    update:
+      {
+        (): { arg0: $Caller, arg1: $UpdateProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } }
+      }
+  $ProjectionWaitOptions:
+    onProgress?: { (): { arg0: $ProjectionProgress, returns: void } }
+    signal?: AbortSignal
+    timeoutMs?: number
   $PropertyKey: [ number, string, symbol ]
   $Proposed:
     actor: number
@@ -2894,6 +3190,7 @@ types:
     nonDurable?: boolean
     packed?: boolean
     sinceMs?: number
+    snapshotKey?: string
     startAfter?: string
     startAt?: string
     stream: string
@@ -2909,6 +3206,10 @@ types:
     firstCounter?: number
     incarnation: string
     kind: '"started"'
+    snapshot?: { found: [ $AggregateSnapshot, undefined ], maySave: boolean }
+  $RebuildOptions:
+    history?: [ '"complete"', '"partial"' ]
+    signal?: AbortSignal
   $Receipt:
     (class): "true"
     count: number
@@ -2920,12 +3221,14 @@ types:
     incarnation: string
     lastId: string
     logIndex: number
+    replicas: [ number, undefined ]
     retriedAfterUnknown: boolean
     term: number
   $ReceiptEntry:
     deadLetters?: { Array<0>: number }
     incarnation: string
     logIndex: number
+    replicas?: number
     term: number
   $Receipt_2:
     count: number
@@ -2934,6 +3237,7 @@ types:
     incarnation: string
     lastId: $EventId
     logIndex: number
+    replicas?: number
     term: number
   $Refusal:
     error?: string
@@ -2947,7 +3251,16 @@ types:
     signal?: AbortSignal
   $RelayedCall:
     name: string
-    permissions: { Array<0>: $Permission_2 }
+    permissions:
+      {
+        Array<0>:
+          {
+            actions: { Array<0>: string },
+            groups?: { Array<0>: string },
+            namespaces: { Array<0>: string },
+            streams: { Array<0>: string }
+          }
+      }
     principal: string
     request: unknown
   $RelayedCalls:
@@ -2978,6 +3291,11 @@ types:
     lag: [ "null", number ]
     leader: boolean
     voter: boolean
+  $ReplicaReport:
+    group: number
+    leaderActorId: number
+    term: number
+    voters: { Array<0>: number }
   $ReplicaSeat:
     actor: number
     instance: string
@@ -2987,6 +3305,12 @@ types:
     lag: number
     leader: boolean
     voter: boolean
+  $ResetProjectionRequest:
+    allowPartial: boolean
+    filter: [ $Filter, undefined ]
+    name: string
+    startAfter: string
+    stream: string
   $Resolution:
     - { config: $ServerConfig }
     - { problems: { Array<0>: string } }
@@ -3039,6 +3363,9 @@ types:
   $RetryOptions:
     afterMs?: number
     signal?: AbortSignal
+  $Retry_2:
+    cause: internal
+    events: number
   $RotationOptions:
     overlapMs?: number
     signal?: AbortSignal
@@ -3130,6 +3457,7 @@ types:
     retention: $StreamSettings_2
     segmentBytes: number
     statusLog: [ string, undefined ]
+    threads?: number
     warnings: { Array<0>: string }
     watchdogTimeoutMs: [ number, undefined ]
     webhookNetworks: { Array<0>: $Network }
@@ -3161,6 +3489,7 @@ types:
     retention: $StreamSettings_2
     segmentBytes: number
     statusLog?: string
+    threads?: number
     warnings: { Array<0>: string }
     watchdogTimeoutMs?: number
     webhookNetworks?: { Array<0>: $Network }
@@ -3176,13 +3505,16 @@ types:
     (class): "true"
     access: $AccessUseCases
     activity: $ActivityUseCases
+    aggregates: $AggregateUseCases
     backups: $BackupUseCases
     catalogueBackup: $CatalogueBackup
     channels: $ChannelUseCases
     cluster: $ClusterUseCases
+    diagnostics: $DiagnosticsUseCases
     events: $EventUseCases
     groups: $GroupUseCases
     intake: $Intake
+    projections: $ProjectionUseCases
     relayedCalls: $RelayedCalls
     restores: $RestoreUseCases
     schedule: $ScheduleUseCases
@@ -3204,8 +3536,15 @@ types:
     stampedBoot?: number
     successorOf?: { clusterId: string, instance: string, members: { Array<0>: $Member }, reason: string }
   $Sink:
+    encoded?: $EncodedSink
     send: { (): { arg0: generic, returns: [ undefined, { Promise<0>: void } ] } }
     whenOpen?: { (): { returns: [ undefined, { Promise<0>: void } ] } }
+  $SnapshotOptions:
+    deserialize?: { (): { arg0: unknown, returns: generic } }
+    every?: number
+    name: string
+    serialize?: { (): { arg0: generic, returns: unknown } }
+    version: [ number, string ]
   $StandardSchema:
     ~standard:
       {
@@ -3236,6 +3575,12 @@ types:
   $StoppedNodeAddress:
     actor: number
     dataDir: string
+  $Store:
+    address: [ string, undefined ]
+    client: internal
+    close: { (): { returns: { Promise<0>: void } } }
+    closed: { Promise<0>: void }
+    connect: { (): { arg0?: $ConnectOptions, returns: internal } }
   $StoredFilter:
     exclude: { Array<0>: string }
     globs: { Array<0>: string }
@@ -3366,6 +3711,37 @@ types:
     dataDir: string
     disk?: $Disk
     from?: { Array<0>: string }
+  $TestCluster:
+    advanceTime: { (): { arg0: number, returns: { Promise<0>: void } } }
+    client: $FlotillaClient
+    close: { (): { returns: { Promise<0>: void } } }
+    connect:
+      {
+        ():
+          {
+            arg0?:
+              {
+                compression?: boolean,
+                connectTimeoutMs?: number,
+                followLeader?: boolean,
+                maxEventBytes?: number,
+                onRetry?: { (): { arg0: $Retry, returns: void } },
+                onUnknown?: [ '"fail"', '"retry"' ],
+                stream?: string,
+                timeoutMs?: number
+              },
+            returns: $FlotillaClient
+          }
+      }
+    heal: { (): { returns: { Promise<0>: void } } }
+    kill: { (): { arg0: number, returns: { Promise<0>: void } } }
+    leader: { (): { arg0?: string, returns: [ number, undefined ] } }
+    now: { (): { returns: number } }
+    partition: { (): { arg0: { Array<0>: number }, returns: { Promise<0>: void } } }
+    restart: { (): { arg0: number, returns: { Promise<0>: void } } }
+  $TestClusterOptions:
+    flags?: { "[key]": [ number, string, boolean, { Array<0>: string } ] }
+    nodes?: number
   $TestOptions:
     furtherGroups?: number
     versions?: $VersionRange
@@ -3455,6 +3831,22 @@ types:
           }
       }
     produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    projection:
+      {
+        ():
+          {
+            arg0: string,
+            arg1?:
+              {
+                exclude?: [ string, { Array<0>: string } ],
+                glob?: [ generic, { Array<0>: generic } ],
+                ignoreCase?: boolean,
+                type?: [ string, { Array<0>: string } ],
+                where?: [ string, { Array<0>: string } ]
+              },
+            returns: { (of): $Projection, <0>: generic }
+          }
+      }
     publish: { (): { arg0: { Array<0>: generic }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
     read:
       {
@@ -3509,6 +3901,7 @@ types:
     return: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic } ] } } }
   $UncheckedPermission:
     actions: { Array<0>: string }
+    groups?: { Array<0>: string }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
   $UnparkOptions:
@@ -3522,6 +3915,13 @@ types:
     globs?: { Array<0>: string }
     group: string
     limit?: number
+    stream: string
+  $UpdateProjectionRequest:
+    commit: [ $CheckpointCommit, undefined ]
+    epoch: number
+    instance: string
+    name: string
+    release: boolean
     stream: string
   $User:
     createdMs: number
