@@ -107,7 +107,7 @@ describe('the console on a secured cluster', () => {
     context.after(() => receiver.stop());
     await using tab = await openAsAdmin('#/streams/default/webhooks');
     await tab.submit('Create webhook', { Name: 'shop', URL: receiver.url, 'Request headers': 'x-token: a:b' });
-    const secret = await tab.dialog.locator('pre').innerText();
+    const secret = String(await tab.dialog.locator('pre').textContent());
     await tab.button('Done').click();
     await tab.sees('Active', tab.row('shop'));
     await tab.checkAccessibility();
@@ -163,7 +163,7 @@ describe('the console on a secured cluster', () => {
     for (const name of ['invoices', 'parcels']) await clientOf().group(name).create();
     await using tab = await openAsAdmin('#/access');
     await tab.submit('Create API key', { Name: 'clerk', 'Read events': true, 'Consumer groups': 'invoices' });
-    const secret = await tab.dialog.locator('pre').innerText();
+    const secret = String(await tab.dialog.locator('pre').textContent());
     await tab.button('Done').click();
     await tab.sees('for groups invoices', tab.row('clerk'));
 
@@ -180,7 +180,7 @@ describe('the console on a secured cluster', () => {
     await clientOf().append([{ namespace: '/public/1' }, { namespace: '/private/1' }]);
     await using tab = await openAsAdmin('#/access');
     await tab.submit('Create API key', { Name: 'viewer', 'Read events': true, 'Namespace globs': '/public/**' });
-    const secret = await tab.dialog.locator('pre').innerText();
+    const secret = String(await tab.dialog.locator('pre').textContent());
     await tab.button('Done').click();
     await tab.sees('/public/**', tab.row('viewer'));
     assert.ok(!(await tab.page.content()).includes(secret));
