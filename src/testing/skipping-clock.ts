@@ -21,7 +21,9 @@ export class SkippingClock implements Clock {
   private readonly options: SkippingClockOptions;
   private readonly alarms = new MinHeap<Alarm>((one, other) => one.dueMs - other.dueMs);
   private readonly originMs = Date.now() - performance.now();
-  private offsetMs = 0;
+  /** The real time of the last reading. Adding only what elapsed since then keeps rounding from turning time back. */
+  private realMs = performance.now();
+  private timeMs = this.realMs;
   private timer: Timer | undefined;
 
   constructor(options: SkippingClockOptions = {}) {
@@ -37,8 +39,9 @@ export class SkippingClock implements Clock {
   nowMs(): number {
     const { latenessMs = Number.POSITIVE_INFINITY } = this.options;
     const realMs = performance.now();
-    this.offsetMs = Math.min(this.offsetMs, this.nextMs + latenessMs - realMs);
-    return realMs + this.offsetMs;
+    this.timeMs = Math.min(this.timeMs + (realMs - this.realMs), this.nextMs + latenessMs);
+    this.realMs = realMs;
+    return this.timeMs;
   }
 
   utcMs(): number {
@@ -62,7 +65,7 @@ export class SkippingClock implements Clock {
 
   /** Moves forward and runs the timers that are due. */
   skip(ms: number): void {
-    this.offsetMs += ms;
+    this.timeMs += ms;
     const nowMs = this.nowMs();
     while (this.nextMs <= nowMs) this.alarms.pop()?.run?.();
     this.arm();
