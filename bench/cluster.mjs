@@ -1,7 +1,7 @@
 // A cluster of the built server, of three nodes or `size`, in a scratch folder, for the benchmarks beside this file.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { openSync, readdirSync, readFileSync } from 'node:fs';
+import { openSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import http from 'node:http';
 import https from 'node:https';
@@ -68,10 +68,13 @@ export async function untilReady(httpPort, timeoutMs = 120_000, ca = undefined) 
   throw new Error(`port ${httpPort} did not become ready`);
 }
 
-/** Processor time of these processes so far, in microseconds, all threads. */
+const TICK_US = 10_000;
+
+/** The CPU time of these processes in microseconds, including threads that have exited. */
 export function processorTimeUs(children) {
-  const threads = children.flatMap(({ pid }) =>
-    readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`),
-  );
-  return threads.reduce((sum, path) => sum + Number(readFileSync(`${path}/schedstat`, 'utf8').split(' ')[0]) / 1000, 0);
+  return children.reduce((sum, { pid }) => {
+    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1).split(' ');
+    const [user, system] = fields.slice(11, 13).map(Number);
+    return sum + (user + system) * TICK_US;
+  }, 0);
 }
