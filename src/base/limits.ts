@@ -262,8 +262,10 @@ export const LIMITS = {
   peerBulkBytes: 32 * MiB,
   /** A peer's connection is pinged this often, and given up after the same time without an answer. */
   peerKeepaliveMs: 2_000,
-  /** A dialled peer that has not let this node in after so long is dialled anew. */
+  /** The time to connect to a peer, and for a caller to prove its identity. */
   peerDialTimeoutMs: 2_000,
+  /** The extra time for a handshake on an established connection. */
+  peerHandshakeGraceMs: 6_000,
 
   // Storage
   /** Default of --segment-bytes … */

@@ -90,6 +90,11 @@ export class OutboundStreams {
       this.forwarding = this.openForward(new CallerHandshake(hello, options.key, 'Forward', options.migratedKeys));
   }
 
+  /** Whether HTTP/2 is established. From then on, pings detect a dead peer. */
+  get isConnected(): boolean {
+    return this.client.isReady;
+  }
+
   /** Goes out with the next frame. False, and nothing sent, where too much waits for the connection. */
   deliver(request: proto.DeliverRequest, bytes: number): boolean {
     if (this.queuedBytes > 0 && this.queuedBytes + bytes > this.options.queueBytes) return false;

@@ -126,7 +126,14 @@ export class PeerConnection {
     });
     const attempt: Attempt = { address, isLikeliest: position === 0, streams, openedAtMs: undefined };
     this.attempt = attempt;
-    this.timer = setTimeout(() => this.lost(attempt, undefined), LIMITS.peerDialTimeoutMs).unref();
+    this.timer = setTimeout(() => this.overdue(attempt), LIMITS.peerDialTimeoutMs).unref();
+  }
+
+  /** The handshake takes several round trips. Restarting it with a busy or distant peer would never complete one. */
+  private overdue(attempt: Attempt): void {
+    const giveUp = (): void => this.lost(attempt, undefined);
+    if (attempt.streams.isConnected) this.timer = setTimeout(giveUp, LIMITS.peerHandshakeGraceMs).unref();
+    else giveUp();
   }
 
   private stands(attempt: Attempt): void {

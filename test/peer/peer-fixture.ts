@@ -68,6 +68,8 @@ export interface TestNode {
 export interface TestNodeOptions {
   readonly members: readonly Member[];
   readonly self: Member;
+  /** Default: the port of `self`. */
+  readonly port?: number;
   readonly clusterId?: string;
   readonly former?: readonly string[];
   readonly bootCounter?: number;
@@ -190,7 +192,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
       links.server.relay(stream, call, options.onRelay ?? (() => Promise.reject(new Error('nothing is relayed here')))),
     fetchRecords: (stream, call) => links.server.fetchRecords(stream, call),
   });
-  await server.listen('127.0.0.1', portOf(options.self));
+  await server.listen('127.0.0.1', options.port ?? portOf(options.self));
   let killed = false;
   const kill = async (): Promise<void> => {
     if (killed) return;

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LIMITS } from '../../src/base/index.js';
+import { LinkProxy } from '../support/faults/link-proxy.js';
+import { GROUP, heartbeat, makeMembers, portOf, startNode, until } from './peer-fixture.js';
+
+test('a link opens when each round trip is within the timeout but the whole handshake is not', async (context) => {
+  const members = await makeMembers(2);
+  const [one, two] = members;
+  const proxy = await LinkProxy.to(portOf(two));
+  context.after(() => proxy.close());
+  proxy.delay(0.4 * LIMITS.peerDialTimeoutMs, 'back');
+  const slow = { ...two, address: `127.0.0.1:${proxy.port}` };
+
+  // The receiver advertises the proxy's address and listens on its own.
+  const receiver = await startNode(context, { members: [one, slow], self: slow, port: portOf(two) });
+  const caller = await startNode(context, { members: [one, slow], self: one });
+  await until(() => caller.links.send(two.actor, GROUP, heartbeat(7), []), 'the link is open', 20_000);
+  await until(() => receiver.received.length > 0, 'the heartbeat has arrived');
+  assert.deepEqual(receiver.received[0].message, heartbeat(7));
+});
