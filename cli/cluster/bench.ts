@@ -58,6 +58,8 @@ Examples:
     if (result.missed > result.completed / 100)
       warn(`--rate was not reached: ${result.missed} ${unit} were never started; lower it or raise --in-flight`);
     const { size, batch, inFlight, rate = null } = plan;
+    if (rate !== null && result.perSecond > 1.1 * rate)
+      warn('--rate was exceeded because the run had too few operations; lower --batch or raise --duration');
     await printResult(isJson ? { workload: name, unit, size, batch, inFlight, rate, ...result } : textOf(result, unit));
   });
 }

@@ -36,6 +36,11 @@ test(
         assert.deepEqual(await streams(), ['default']);
       });
 
+    await context.test('a batch that is too large for the rate gets a warning', async () => {
+      const args = 'bench produce --rate 1 --batch 500 --duration 300ms'.split(' ');
+      assert.match((await cluster.command(node, args)).stderr, /--rate was exceeded/);
+    });
+
     await context.test('a failed run removes the stream, and an existing stream is never used', async () => {
       const failed = await cluster.command(node, ['bench', 'produce', '--size', '2MiB', '--in-flight', '1']);
       assert.match(failed.stderr, /exceed this node's limit/);
