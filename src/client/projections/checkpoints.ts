@@ -82,8 +82,10 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
       await store.transaction(async (transaction) => {
         isDone = false;
         isSet = await store.compareAndSet(transaction, stored, next);
-        if (isSet !== true)
-          throw new FlotillaError('CONDITION_FAILED', 'the stored checkpoint is not the expected one');
+        if (isSet !== true) {
+          const expected = stored === '' ? "empty; a new checkpoint must be stored as '', not null" : `"${stored}"`;
+          throw new FlotillaError('CONDITION_FAILED', `the stored checkpoint is not ${expected}`);
+        }
         await work?.(transaction);
         isDone = true;
       });
