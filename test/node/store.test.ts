@@ -146,6 +146,7 @@ test('invalid options are rejected by name', async () => {
     [{ dataDir, peer: [] }, /"peer" is not supported/],
     [{ dataDir, port: 70_000 }, /^port: /],
     [{ dataDir, actorId: 1, peers: ['127.0.0.1:1'] }, /^peers: .*set port/],
+    [{ dataDir, flags: { advertise: '127.0.0.1:1' } }, /^flags\['advertise'\]: .*set port/],
     [{ dataDir, port: 0, peers: ['127.0.0.1:1'] }, /^peers: .*add actorId/],
     [{ dataDir, flags: { 'watchdog-timeout': '1s' } }, /"watchdog-timeout" is not supported/],
     [{ dataDir, flags: { 'max-age': 'soon' } }, /^flags\['max-age'\]: /],

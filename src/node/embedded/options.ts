@@ -38,6 +38,8 @@ export async function configOf(options: OpenOptions): Promise<ServerConfig> {
   requireKnownKeys(options, [...Object.keys(FLAG_OF), 'flags'], 'options');
   const { dataDir, port, httpPort = 0, host, actorId, peers, flags } = options;
   if (typeof dataDir !== 'string') throw invalidArgument('dataDir: must be the path of a directory');
+  if (port === undefined && flags?.['advertise'] !== undefined)
+    throw invalidArgument("flags['advertise']: a node without a port has no address; set port");
   const config = await guestConfig(flags, {
     'data-dir': dataDir,
     port: port === undefined ? 0 : port,
