@@ -7,7 +7,7 @@ test('a clock held by a late timer stands still, whatever the rounding', (t) => 
   t.mock.method(performance, 'now', () => realMs);
   const clock = new SkippingClock({ latenessMs: 20 });
   t.after(() => clock.stop());
-  clock.after(10, () => {});
+  clock.after(10, () => undefined);
 
   const readings = new Set();
   for (realMs = 100; realMs < 1e6; realMs *= 1.01) readings.add(clock.nowMs()).add(clock.nowMs());
@@ -21,7 +21,7 @@ test('a clock never steps back when the timer that held it is cancelled', (t) =>
   t.after(() => clock.stop());
 
   for (let round = 0; round < 200; round++) {
-    const timer = clock.after(10, () => {});
+    const timer = clock.after(10, () => undefined);
     realMs = realMs * 1.05 + 100;
     const heldMs = clock.nowMs();
     timer.cancel();
