@@ -25,8 +25,8 @@ const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(availableParallelism() 
 const SLOWEST_SHOWN = Number(process.env['TEST_SLOWEST'] ?? 10);
 const SETS = {
   all: () => true,
-  fast: (file) => !LONG.includes(file),
-  long: (file) => LONG.includes(file),
+  fast: (file) => !isLong(file),
+  long: isLong,
   unit: isQuick,
   soak: (file) => /^import .*\/(scale|fast-check)\.js';$/m.test(readFileSync(file, 'utf8')),
 };
@@ -75,7 +75,7 @@ async function runAll(files, gathered, folder) {
   const first = FIRST.filter((file) => files.includes(file));
   const alone = ALONE.filter((file) => files.includes(file));
   const rest = files.filter((file) => !first.includes(file) && !alone.includes(file));
-  const shared = gathered ? rest.filter((file) => !file.startsWith('test/cluster/') && !LONG.includes(file)) : [];
+  const shared = gathered ? rest.filter((file) => !file.startsWith('test/cluster/') && !isLong(file)) : [];
   const pool = [
     ...[...first, ...rest.filter((file) => !shared.includes(file))].map(compiledPath),
     ...gather(
@@ -176,8 +176,12 @@ function isSelection(args) {
   return args.length === 0 || (args.length === 1 && Object.hasOwn(SETS, args[0]));
 }
 
+function isLong(file) {
+  return LONG.some((path) => file.startsWith(path));
+}
+
 function isQuick(file) {
-  return !LONG.includes(file) && !SLOW.some((slow) => file.startsWith(slow));
+  return !isLong(file) && !SLOW.some((slow) => file.startsWith(slow));
 }
 
 /**

@@ -43,3 +43,10 @@ test('the lists of sets.mjs name files and folders that are there', () => {
     [],
   );
 });
+
+test('npm test leaves out the folders that need Chromium, Helm or Prometheus', () => {
+  assert.deepEqual(
+    listed('fast').filter((file) => /^test\/cluster\/(console|deployment)\//.test(file)),
+    [],
+  );
+});

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SkippingClock } from '../../src/testing/skipping-clock.js';
 
-test('a clock held by a late timer stands still, whatever the rounding', (t) => {
+test('a clock held by a late timer returns the same time on every reading', (t) => {
   let realMs = 0.1;
   t.mock.method(performance, 'now', () => realMs);
   const clock = new SkippingClock({ latenessMs: 20 });
