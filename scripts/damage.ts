@@ -1,12 +1,13 @@
 /**
  * Usage: npm run damage -- [three|one] [--only PATTERN]
  *
- * three  one node of three (default): it is whole again by itself, and no client is ever given a wrong event, or one
- * too few
- *   one    a cluster of one: it refuses, and says what, or it serves exactly what is right
+ * Applies each kind of corruption to each kind of file in a node's data directory.
  *
- * For every kind of file that a node has, and every kind of damage. `--only` takes the cases whose name a regular
- * expression matches. Ends with 1 where a case failed; its data are kept then.
+ * three      Corrupt one of three nodes (default). It must recover automatically, and no read may return a wrong event
+ *            or omit one.
+ * one        Corrupt a single-node cluster. It must serve correct data or fail with an error that names the corruption.
+ *
+ * `--only` selects cases by regular expression. If a case fails, keeps its data and exits with code 1.
  */
 import { parseArgs } from 'node:util';
 import { DAMAGE_CASES } from './damage/cases.js';
@@ -30,5 +31,5 @@ await run(
   DAMAGE_CASES.filter(({ name }) => pattern.test(name)),
   table,
 );
-table.print(shape === 'one' ? 'damage in a cluster of one' : 'damage in one node of three');
+table.print(shape === 'one' ? 'corruption in a single-node cluster' : 'corruption on one of three nodes');
 process.exit(table.failed ? 1 : 0);

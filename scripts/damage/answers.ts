@@ -63,7 +63,7 @@ export class Questions {
   /** The last of the known events, from the first of these on. */
   async rest(known: readonly KnownEvent[]): Promise<FlotillaError | undefined> {
     const [first] = known;
-    return first && this.compare('the rest', known, await this.read({ startAt: first.id }));
+    return first && this.compare('remaining events', known, await this.read({ startAt: first.id }));
   }
 
   /** Asks in every way that there is. */
@@ -110,12 +110,12 @@ export class Questions {
             { stream: '', id: event.id, incarnation: '' },
             { timeoutMs: CALL_TIMEOUT_MS },
           );
-          this.compare(`the event ${event.id}`, [event], {
+          this.compare(`event ${event.id}`, [event], {
             items: found === undefined ? [] : [knownOf(found)],
             failure: undefined,
           });
         } catch (error) {
-          requireDataLoss(`the event ${event.id}`, error);
+          requireDataLoss(`event ${event.id}`, error);
           refused.push(event);
         }
       }
@@ -144,7 +144,7 @@ export class Questions {
   private async namespaces(known: readonly KnownEvent[], glob: string): Promise<FlotillaError | undefined> {
     const client = new RpcClient(proto.NamespaceServiceDefinition, this.address);
     const lines: string[] = [];
-    const what = `namespaces of ${glob || 'everything'}`;
+    const what = `namespaces matching ${glob || 'everything'}`;
     try {
       const asked = { stream: '', glob, after: '', limit: 0 };
       for await (const { namespaces } of client.serverStream('listNamespaces', asked, { timeoutMs: CALL_TIMEOUT_MS }))
@@ -159,7 +159,7 @@ export class Questions {
     const expected = namespacesOf(known);
     if (lines.join('\n') !== expected.join('\n'))
       throw new WrongAnswer(
-        `${this.address}: ${what}: ${JSON.stringify(lines)} in place of ${JSON.stringify(expected)}`,
+        `${this.address}: ${what}: got ${JSON.stringify(lines)}, expected ${JSON.stringify(expected)}`,
       );
     return undefined;
   }
@@ -179,14 +179,14 @@ export class Questions {
         event.data !== expected.data
       )
         throw new WrongAnswer(
-          `${this.address}: ${what}: event ${event.id} comes ${at}th, in place of ` +
-            `${expected?.id ?? 'the end'}, or is another`,
+          `${this.address}: ${what}: wrong id or content at position ${at}: got ${event.id}, expected ` +
+            `${expected?.id ?? 'no more events'}`,
         );
     }
     if (failure !== undefined) return requireDataLoss(what, failure);
     if (items.length === known.length) return undefined;
     throw new WrongAnswer(
-      `${this.address}: ${what}: it ends after ${items.length} of ${known.length} events, and does not say why`,
+      `${this.address}: ${what}: read ended without an error after ${items.length} of ${known.length} events`,
     );
   }
 }
@@ -194,7 +194,7 @@ export class Questions {
 function requireDataLoss(what: string, error: unknown): FlotillaError {
   if (error instanceof FlotillaError && error.code === 'DATA_LOSS') return error;
   throw error instanceof FlotillaError
-    ? new WrongAnswer(`${what}: refused with ${error.code}: ${error.message}`)
+    ? new WrongAnswer(`${what}: unexpected error ${error.code}: ${error.message}`)
     : error;
 }
 

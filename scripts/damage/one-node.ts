@@ -76,7 +76,7 @@ async function makeSamples(cluster: Cluster): Promise<Samples> {
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     // A table and a write-ahead log in the open segment, and one more that is opened ahead.
     for (let attempt = 0; !isComplete(folder); attempt++) {
-      assert.ok(attempt < 60, 'no folder with every kind of file came about');
+      assert.ok(attempt < 60, 'failed to create a data directory with every file type');
       if (attempt % 3 === 2) await node.kill('SIGTERM');
       if (!node.running) await cluster.start();
       await produced.produce(EVENTS_BETWEEN);

@@ -1,13 +1,13 @@
-/** How a case ended. `no damage`: there was nothing of the kind to damage, or it would have stayed the same. */
+/** The result of a case. `skipped`: the target file does not exist, or the corruption would not change it. */
 export type Outcome =
-  | 'went on'
+  | 'started normally'
   | 'rebuilt a segment'
-  | 'began anew'
+  | 'resynced from peers'
   | 'replaced the replica'
   | 'refused to start'
-  | 'refused a range'
-  | 'served right'
-  | 'no damage'
+  | 'rejected some reads'
+  | 'served correct data'
+  | 'skipped'
   | 'FAILED';
 
 export interface Row {

@@ -42,7 +42,7 @@ export async function damageOneOfThree(cases: readonly DamageCase[], table: Tabl
       table.add({ name: one.name, outcome, note: '', durationMs: performance.now() - beginMs });
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      const note = `${reason}\nthe data and the logs are in ${round?.path}`;
+      const note = `${reason}\ndata and logs are in ${round?.path}`;
       table.add({ name: one.name, outcome: 'FAILED', note, durationMs: performance.now() - beginMs });
       await round?.abandon();
       round = undefined;
@@ -95,11 +95,11 @@ class Round {
     const logBegin = readFileSync(node.logPath).length;
     node.start();
     await this.requireWhole(node);
-    if (applied !== 'damaged') return 'no damage';
+    if (applied !== 'damaged') return 'skipped';
     const log = readFileSync(node.logPath, 'utf8').slice(logBegin);
-    if (log.includes('rejoining the cluster')) return 'began anew';
+    if (log.includes('rejoining the cluster')) return 'resynced from peers';
     if (log.includes('was quarantined')) return 'replaced the replica';
-    return log.includes('was rebuilt') ? 'rebuilt a segment' : 'went on';
+    return log.includes('was rebuilt') ? 'rebuilt a segment' : 'started normally';
   }
 
   /** Ends with whatever is left sound. */
@@ -141,7 +141,7 @@ class Round {
     await this.caughtUp();
     const { needsSegment } = one;
     for (let attempt = 0; needsSegment !== undefined && segmentNamed(folder, needsSegment) === undefined; attempt++) {
-      assert.ok(attempt < 40, `no segment is ${needsSegment}`);
+      assert.ok(attempt < 40, `no segment reached state ${needsSegment}`);
       await this.produced.produce(EVENTS_BETWEEN);
       await this.caughtUp();
     }
@@ -157,7 +157,7 @@ class Round {
   private async requireSound(node: ClusterNode): Promise<void> {
     const { damages } = await verifyNode({ dataDir: this.cluster.dataDir, actor: node.actor }, () => undefined);
     if (damages.length > 0)
-      throw new WrongAnswer(`node ${node.actor} was not whole when it was stopped again: ${JSON.stringify(damages)}`);
+      throw new WrongAnswer(`node ${node.actor} failed verification after stopping: ${JSON.stringify(damages)}`);
   }
 
   private async requireWhole(node: ClusterNode): Promise<void> {
@@ -167,7 +167,7 @@ class Round {
       (error: unknown) => error,
     );
     try {
-      await until(`node ${node.actor} votes again`, () => this.votes(node), { state: () => this.cluster.logs() });
+      await until(`node ${node.actor} is a voter again`, () => this.votes(node), { state: () => this.cluster.logs() });
     } finally {
       watching.abort();
     }
@@ -176,7 +176,7 @@ class Round {
     await this.caughtUp();
     await this.requireRightAnswers(node, [node]);
     await until(
-      `node ${node.actor} can lead`,
+      `node ${node.actor} becomes leader`,
       async () => {
         if ((await node.status())?.role === proto.NodeRole.LEADER) return true;
         await this.client.transferLeadership(node.actor).catch(() => undefined);
@@ -190,7 +190,7 @@ class Round {
   }
 
   private async votes(node: ClusterNode): Promise<boolean> {
-    assert.ok(node.running, `node ${node.actor} has ended\n${node.lastLogLines()}`);
+    assert.ok(node.running, `node ${node.actor} exited unexpectedly\n${node.lastLogLines()}`);
     const { role, quarantinedReplicas = [] } = (await node.status()) ?? {};
     const isVoter = role === proto.NodeRole.LEADER || role === proto.NodeRole.FOLLOWER;
     return isVoter && quarantinedReplicas.length === 0 && (await node.readiness())?.status === 200;
@@ -207,7 +207,7 @@ class Round {
   }
 
   private async caughtUp(): Promise<void> {
-    await until('all nodes hold the same', async () => {
+    await until('all nodes have caught up', async () => {
       const rows = await Promise.all(this.cluster.nodes.map((node) => node.status()));
       const ends = new Set(rows.flatMap((row) => [row?.commitIndex, row?.lastIndex]));
       return ends.size === 1 && !ends.has(undefined);
@@ -222,11 +222,10 @@ class Round {
         node === damaged ? (await questions.all(known)).messages : [(await questions.forwards(known))?.message];
       const failure = failures.find((message) => message !== undefined);
       if (failure !== undefined)
-        throw new WrongAnswer(`node ${node.actor} refuses what it could have from the others: ${failure}`);
+        throw new WrongAnswer(`node ${node.actor} rejected a read of data that its peers have: ${failure}`);
     }
     const spread = known.filter((_, at) => at % 40 === 0);
     const refused = await new Questions(damaged.address, proto.Consistency.LOCAL).byId(spread);
-    if (refused.length > 0)
-      throw new WrongAnswer(`node ${damaged.actor} refuses ${refused.length} events by their ids`);
+    if (refused.length > 0) throw new WrongAnswer(`node ${damaged.actor} failed to get ${refused.length} events by id`);
   }
 }

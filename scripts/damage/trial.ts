@@ -61,14 +61,14 @@ export class Trial {
     cpSync(saved.path, this.folder, { recursive: true });
     try {
       const applied = one.apply(this.folder, older.path);
-      if (applied !== 'damaged') return { outcome: 'no damage', note: applied };
+      if (applied !== 'damaged') return { outcome: 'skipped', note: applied };
       const damages = await this.verified();
       const dump = await this.requireRightDump();
       await inspectNode(this.address);
       const result = await this.started();
-      if (result.outcome !== 'served right' && damages.length === 0)
-        throw new WrongAnswer(`it ${result.outcome}, and flotilla verify calls it sound: ${result.note}`);
-      const remedies = [...new Set(damages.map(({ remedy }) => remedy))].join(', ') || 'sound';
+      if (result.outcome !== 'served correct data' && damages.length === 0)
+        throw new WrongAnswer(`the node ${result.outcome}, but flotilla verify found no corruption: ${result.note}`);
+      const remedies = [...new Set(damages.map(({ remedy }) => remedy))].join(', ') || 'ok';
       return { outcome: result.outcome, note: `verify: ${remedies}; dump: ${dump}${result.note}` };
     } catch (error) {
       const kept = join(tmpdir(), `flotilla-damaged-${process.pid}`, one.name.replaceAll(/\W+/g, '-'));
@@ -99,7 +99,7 @@ export class Trial {
     const take = ({ id, namespace, data }: Partial<KnownEvent>): void => {
       const expected = this.known[next++];
       if (id !== expected?.id || namespace !== expected?.namespace || data !== expected?.data)
-        throw new WrongAnswer(`dump: event ${id} comes in place of ${expected?.id ?? 'the end'}, or is another`);
+        throw new WrongAnswer(`dump: wrong id or content: got ${id}, expected ${expected?.id ?? 'no more events'}`);
     };
     try {
       await dumpNode(
@@ -117,8 +117,8 @@ export class Trial {
       return `${error.code} after ${next} events`;
     }
     if (next !== this.known.length)
-      throw new WrongAnswer(`dump: it ends after ${next} of ${this.known.length} events, and calls that whole`);
-    return 'whole';
+      throw new WrongAnswer(`dump: reported success after only ${next} of ${this.known.length} events`);
+    return 'complete';
   }
 
   private async started(): Promise<Result> {
@@ -132,7 +132,7 @@ export class Trial {
     void node.stopped.then(({ error }) => {
       ended = error;
     });
-    await until('it serves', async () => {
+    await until('the node is ready', async () => {
       if (ended !== undefined) throw ended;
       return (await fetch(`http://127.0.0.1:${node.httpPort}/readyz`)).ok;
     });
@@ -141,16 +141,16 @@ export class Trial {
       refusal = await this.questioned();
       await this.goesOn();
     } finally {
-      await node.stop('the questions are over');
+      await node.stop('checks complete');
     }
     const left = await this.verified();
     if (refusal === undefined && left.length > 0)
-      throw new WrongAnswer(`all was served, and afterwards it is not sound: ${JSON.stringify(left)}`);
+      throw new WrongAnswer(`all reads succeeded, but flotilla verify still finds corruption: ${JSON.stringify(left)}`);
     if (refusal !== undefined && left.length === 0)
-      throw new WrongAnswer(`it refused "${refusal}", and afterwards it is called sound`);
+      throw new WrongAnswer(`reads failed with "${refusal}", but flotilla verify finds no corruption`);
     return refusal === undefined
-      ? { outcome: 'served right', note: '' }
-      : { outcome: 'refused a range', note: `\n    ${refusal}` };
+      ? { outcome: 'served correct data', note: '' }
+      : { outcome: 'rejected some reads', note: `\n    ${refusal}` };
   }
 
   private async start(): Promise<RunningNode> {
@@ -197,8 +197,8 @@ export class Trial {
       (read.failure === undefined && read.ids.length !== known.length)
     )
       throw new WrongAnswer(
-        `the client was given ${read.ids.length} of ${known.length} events, and ` +
-          `${read.failure?.message ?? 'no failure'}`,
+        `the client received ${read.ids.length} of ${known.length} events; error: ` +
+          `${read.failure?.message ?? 'none'}`,
       );
     if (message === undefined) {
       assert.equal(refused.size, 0);
@@ -207,22 +207,22 @@ export class Trial {
     const firstRefused = known.findIndex((event) => refused.has(event));
     if (read.ids.length !== firstRefused)
       throw new WrongAnswer(
-        `the client was given ${read.ids.length} events, and by its id the ${firstRefused}th is the first to ` +
-          'be refused',
+        `the client received ${read.ids.length} events, but the first get by id to fail is at ` +
+          `position ${firstRefused}`,
       );
     const last = known.findLast((event) => refused.has(event));
     assert.ok(last !== undefined);
     assert.deepEqual(
       reached,
       [firstRefused, known.length - 1 - known.indexOf(last)],
-      'what stands before and behind the damage is served',
+      'events before and after the corrupt range must be readable',
     );
     const failure = await questions.rest(known.slice(known.indexOf(last) + 1));
     if (failure !== undefined)
-      throw new WrongAnswer(`what follows the last refused event is refused: ${failure.message}`);
+      throw new WrongAnswer(`failed to read events after the corrupt range: ${failure.message}`);
     for (const words of [this.folder, 'records', 'events', 'flotilla verify', 'flotilla restore'])
       if (!messages.every((text) => text.includes(words)))
-        throw new WrongAnswer(`no "${words}" in ${messages.join('\n')}`);
+        throw new WrongAnswer(`expected "${words}" in every error message: ${messages.join('\n')}`);
     return `${refused.size} of ${known.length} events: ${message}`;
   }
 
