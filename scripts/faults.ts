@@ -1,43 +1,33 @@
 /**
  * Usage: npm run faults -- KIND [NODES] [ROUNDS], after `npm run setup`
  *
- * mixed [--duration 2m] [--seed N] [--streams 200]  producers, conditions, groups and tails on a secured cluster,
- * under kills, pauses, partitions, bit flips on all nodes and a low descriptor limit
+ * mixed      Run producers, conditional appends, consumer groups and tails on a secured cluster under kills, pauses,
+ *            partitions, bit flips on all nodes and a low descriptor limit. Options: [--duration 2m] [--seed N]
+ *            [--streams 200]
+ * kill       Send SIGKILL to a node at a random time under load, then run `flotilla verify` on its data. Repeats ROUNDS
+ *            times (default 200).
+ * disk       Fill a small tmpfs under load and free it, ROUNDS times (default 10). Rounds alternate between no restart
+ *            and three restarts on the full disk, and between filling to the threshold and to the last byte. NODES is
+ *            1, 3 or 3-one (only one of three nodes has the small disk). Requires root.
+ * sync       Make fdatasync and fsync fail on one node, starting at a random time, ROUNDS times (default 10). Requires
+ *            Debian's fiu-utils.
+ * slow-sync  Check which syncs an acknowledgement waits for. Then delay every seventh sync of a thread by 50 to 1,000
+ *            ms for 30 s, ROUNDS times (default 10), under load and with a filtered tail on each node. Requires strace.
+ * pause      Pause the leader and a follower alternately (SIGSTOP) for 2 s to 5 min under load, ROUNDS times (default
+ *            40). Each must accept events within 10 s of resuming.
+ * leader     Kill, pause or partition the leader in one direction, ROUNDS times each (default 3), and report the
+ *            longest client outage. Covers `default` and a created stream on three of four nodes. A pattern after
+ *            ROUNDS selects cases: `leader 3 1 'created.*hear'`
+ * streams    Create, write, read and delete 200 streams during ROUNDS kills of random nodes (default 50).
+ * growth     Grow a cluster from 1 to 3, 5 and 7 nodes and back while writing to ROUNDS streams (default 100).
+ * lost-node  Permanently lose one of five nodes while writing to ROUNDS streams (default 100). Its replicas must move
+ *            to other nodes.
+ * group      Kill consumers and leaders while eight consumers respond to ROUNDS events (default one million). Each
+ *            event must have exactly one response.
+ * member     Pause a consumer for ROUNDS seconds (default 300) under load. Another one must receive its events.
  *
- * kill  SIGKILL of one node at a random moment under load, ROUNDS times (default 200); flotilla verify of its folder
- * each time
- *
- * disk  a small tmpfs that fills under load and is freed, ROUNDS times (default 10): in turn with and without restarts
- * on the full disk, three in a row, and up to the threshold or up to the last byte. Needs root. NODES: 1, 3, or 3-one:
- * one of three has the small disk
- *
- * sync  fdatasync and fsync of one node fail from a random moment on, ROUNDS times (default 10). Needs Debian's
- * fiu-utils
- *
- * slow-sync  every seventh sync of a thread takes 50 to 1,000 ms longer, for half a minute ROUNDS times (default 10),
- * under load and with a consumer at each node that tails by a glob; before that, which syncs a receipt waits for. Needs
- * Debian's strace
- *
- * pause  the leader and a follower in turn stand still (SIGSTOP) for 2 s to 5 min, ROUNDS times (default 40), under
- * load; each takes events within 10 s of going on
- *
- * leader  the leader is killed, paused or cut off in one direction, ROUNDS times each (default 3): how long clients go
- * without an answer at most. It does so for `default`, and for a created stream on three nodes of four. A pattern
- * behind ROUNDS chooses cases: `leader 3 1 'created.*hear'`
- *
- * streams  200 streams are made, written, read and deleted through ROUNDS kills of random nodes (default 50)
- *
- * growth  a cluster grows from 1 to 3, 5 and 7 nodes and back while ROUNDS streams (default 100) take events
- *
- * lost-node  one of five nodes is lost for good while ROUNDS streams (default 100) take events; others get its replicas
- *
- * group  eight members of a group answer each of ROUNDS events (default a million) with one event while members and
- * leaders are killed; each has one answer at the end
- *
- * member  a member of a group stands still for ROUNDS seconds (default 300) under load; another one gets its events
- *
- * At the end what the producers were told is held against what every node gives out: nothing acknowledged is lost,
- * nothing is there that was refused, and all nodes have the same. Prints one JSON object a round.
+ * Finally, checks that no acknowledged event is lost, no rejected event is stored, and all nodes return the same
+ * events. Prints one JSON object per round.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -240,11 +230,11 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
         node.start();
       }
       if (Math.random() < 0.7)
-        await until('they are ready', async () => (await Promise.all(small.map(isReady))).every(Boolean));
+        await until('the nodes are ready', async () => (await Promise.all(small.map(isReady))).every(Boolean));
     }
     let lastFailure = '';
     const readable = await until(
-      'all can be read',
+      'all events are readable',
       async () => {
         startWhatEnded();
         if (!(await Promise.all(cluster.nodes.map(isReady))).every(Boolean)) return false;
@@ -258,7 +248,7 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
     const whileFull = producers.acknowledged.size - before;
     for (const node of small) rmSync(join(folderOf(node), FILLER));
     await until(
-      'events are taken again',
+      'appends succeed again',
       async () => {
         startWhatEnded();
         return producers.acknowledged.size > before + whileFull + 50;

@@ -1,15 +1,15 @@
 /**
  * Usage: npm run hostile -- [--minutes 2] [--seed N] [--only PATTERN] [--untimed]
  *
- * Random hostile input against three nodes, from a process of its own, while a producer sends 50 events a second: valid
- * and broken messages on every method, also of those between nodes; what inflates to gigabytes; floods and fragments of
- * HTTP/2 and websockets; readers that take nothing; thousands of streams and sockets. `--only` takes the attacks whose
- * name a regular expression matches: see hostile/attacker.ts. A seed has the same attacks in the same order.
+ * A separate process sends random hostile input to three local nodes while a producer appends 50 events per second. The
+ * input includes valid and malformed messages for every client and peer method, decompression bombs, HTTP/2 and
+ * WebSocket floods and fragments, stalled readers, and thousands of streams and sockets. `--only` selects attacks by
+ * regular expression; see hostile/attacker.ts. The same seed gives the same attacks in the same order.
  *
- * No node may end or take more than 600 MB, and the producer never waits longer than three seconds for a receipt. A
- * minute after the last attack each node is back to what it took before, within 30 MB, and what was acknowledged is
- * there. Prints JSON lines, the summary last, and ends with 1 after a breach. `--untimed` leaves out what depends on
- * the speed of the machine: the three seconds, and the minute afterwards.
+ * No node may exit or use more than 600 MB, and no acknowledgement may take more than three seconds. One minute after
+ * the last attack, each node's memory must be within 30 MB of its baseline, and all acknowledged events must be
+ * present. Prints JSON lines, ending with a summary, and exits with code 1 if a check fails. `--untimed` skips the
+ * three-second limit and the final minute, which depend on the speed of the machine.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
@@ -84,7 +84,7 @@ class Watch {
     const gapMs = performance.now() - this.lastReceiptMs;
     assert.ok(gapMs < REST_MS, `no event was acknowledged for ${Math.round(gapMs)} ms`);
     for (const [place, node] of this.cluster.nodes.entries()) {
-      assert.ok(node.running, `node ${node.actor} ended: ${JSON.stringify(node.exit)}`);
+      assert.ok(node.running, `node ${node.actor} exited: ${JSON.stringify(node.exit)}`);
       this.peaks[place] = Math.max(this.peaks[place] ?? 0, node.residentBytes());
     }
   }
@@ -150,7 +150,7 @@ async function run(cluster: Cluster): Promise<void> {
   });
   try {
     await watch.during(minutes * 60_000, () => {
-      assert.equal(attacker.exitCode, null, 'the attacker goes on');
+      assert.equal(attacker.exitCode, null, 'the attacker process exited early');
       print({ ...state(), underWay: [...underWay.values()] });
     });
   } catch (error) {
@@ -166,12 +166,12 @@ async function run(cluster: Cluster): Promise<void> {
   const events = await readThrough(cluster.node(1).connect(), { glob: '/acknowledged' });
   producers.verifyOwn(events);
   print({ ...state(), attacks: Object.fromEntries(made), keptMB: inMegabytes(after), lost: 0 });
-  assert.ok(Math.max(...watch.peaks) < RESIDENT_BYTES_MAX, `the nodes took up to ${inMegabytes(watch.peaks)} MB`);
+  assert.ok(Math.max(...watch.peaks) < RESIDENT_BYTES_MAX, `peak memory is too high: ${inMegabytes(watch.peaks)} MB`);
   if (values.untimed) return;
   assert.ok(watch.longestGapMs < GAP_MS_MAX, `no event was acknowledged for ${Math.round(watch.longestGapMs)} ms`);
-  const hint = HAS_JEMALLOC ? '' : '; glibc keeps memory that is free: install libjemalloc2 to tell that from a leak';
+  const hint = HAS_JEMALLOC ? '' : '; glibc retains freed memory, so install libjemalloc2 to rule out a leak';
   for (const [place, bytes] of after.entries())
-    assert.ok(bytes < RESIDENT_BYTES_KEPT, `node ${place + 1} has kept ${Math.round(bytes / MB)} MB${hint}`);
+    assert.ok(bytes < RESIDENT_BYTES_KEPT, `node ${place + 1} retained ${Math.round(bytes / MB)} MB${hint}`);
 }
 
 const cluster = await Cluster.plan();

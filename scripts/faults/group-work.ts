@@ -96,7 +96,7 @@ export async function stoppedMember(
   await group.create();
   const [stopped, working] = [join(cluster), join(cluster)];
   try {
-    await until('both have joined', async () => (await group.info()).members.length === 2);
+    await until('both consumers have joined', async () => (await group.info()).members.length === 2);
     stopped.kill('SIGSTOP');
     let count = 0;
     const next = () => ({ namespace: `/jobs/${count % NAMESPACES}`, data: String(count++) });
@@ -111,7 +111,7 @@ export async function stoppedMember(
         residentMB: cluster.nodes.map((node) => Math.round(node.residentBytes() / 1e6)),
       });
     }
-    await until('the other one has done all', async () => (await group.info()).acknowledged === count, {
+    await until('the other consumer has finished', async () => (await group.info()).acknowledged === count, {
       timeoutMs: 300_000,
     });
     await requireOneAnswerEach(client, count);
@@ -126,8 +126,8 @@ async function requireOneAnswerEach(client: FlotillaClient, count: number): Prom
   for await (const events of client.readBatches({ glob: '/results' }))
     for (const event of events) {
       const number = Number(event.text());
-      assert.equal(answers[number], 0, `event ${number} has a second answer: ${event.id}`);
+      assert.equal(answers[number], 0, `event ${number} has a duplicate response: ${event.id}`);
       answers[number] = 1;
     }
-  assert.equal(answers.indexOf(0), -1, 'each event has an answer');
+  assert.equal(answers.indexOf(0), -1, 'an event has no response');
 }

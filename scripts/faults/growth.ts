@@ -72,10 +72,10 @@ async function resize(
   for (const node of cluster.nodes.slice(before.size, size)) await join(cluster, node).then(look);
   for (const node of cluster.running.slice(size).reverse()) await leave(client, node).then(look);
   const mean = (streams * Math.min(REPLICAS, size)) / size;
-  const shares = await until('the shares are even', () => evenShares(cluster, client, { mean, streams }), PATIENCE);
+  const shares = await until('the cluster is balanced', () => evenShares(cluster, client, { mean, streams }), PATIENCE);
   const least = cluster.running.reduce((sum, node) => sum + Math.max(0, mean - (before.get(node) ?? 0)), 0);
   const moved = seen.size - known;
-  assert.ok(moved <= MOVED_MAX * least, `${moved} replicas were made, and ${least} would do`);
+  assert.ok(moved <= MOVED_MAX * least, `${moved} replicas were created, but only ${least} were needed`);
   return {
     size,
     ...shares,

@@ -45,12 +45,12 @@ async function loseOne(cluster: Cluster, streams: number): Promise<Record<string
     // Every node has `default`.
     return voters.reduce((sum, count) => sum + count - 1, 0) === REPLICAS * streams;
   };
-  await until('every replica votes', isWhole, PATIENCE);
+  await until('every replica is a voter', isWhole, PATIENCE);
   const lost = cluster.node(2);
   const replaced = (await votingReplicasOn(lost)) - 1;
   await lost.kill('SIGKILL');
   const startMs = performance.now();
-  await until('every stream has its voters again', isWhole, PATIENCE);
+  await until('every stream is fully replicated again', isWhole, PATIENCE);
   return { replaced, seconds: Math.round((performance.now() - startMs) / 1000) };
 }
 

@@ -39,7 +39,7 @@ export async function pauses(
     await sleep(pauseMs);
     node.resume();
     const wokenMs = performance.now();
-    await until(`node ${node.actor} serves again`, () => serves(node), {
+    await until(`node ${node.actor} accepts requests again`, () => serves(node), {
       timeoutMs: SERVES_WITHIN_MS,
       state: () => node.lastLogLines(),
     });

@@ -79,7 +79,7 @@ function slowDown(node: ClusterNode, delayMs: number, every: number): Tracer {
   tracer.stderr.setEncoding('utf8').on('data', (text: string) => {
     said += text;
   });
-  const attached = until(`strace has node ${node.actor}`, () => /attached/.test(said), {
+  const attached = until(`strace has attached to node ${node.actor}`, () => /attached/.test(said), {
     timeoutMs: ANSWER_MS,
     state: () => said,
   });
@@ -101,7 +101,7 @@ class GlobTail {
 
   private async follow(): Promise<void> {
     for await (const event of this.client.tail({ glob: GLOB })) {
-      assert.ok(event.namespace.startsWith(`/w/plain/${TAILED}`), `${event.namespace} is not what was asked for`);
+      assert.ok(event.namespace.startsWith(`/w/plain/${TAILED}`), `${event.namespace} does not match the glob`);
       this.ids.push(event.id);
     }
   }
@@ -152,14 +152,14 @@ async function watch(
     const before = tails.map(({ ids }) => ids.length);
     const beganMs = performance.now();
     for (const node of cluster.nodes) {
-      assert.ok(node.running, `node ${node.actor} ended: ${JSON.stringify(node.exit)}`);
-      await until(`node ${node.actor} answers`, async () => (await node.http('/livez'))?.status === 200, {
+      assert.ok(node.running, `node ${node.actor} exited: ${JSON.stringify(node.exit)}`);
+      await until(`node ${node.actor} responds`, async () => (await node.http('/livez'))?.status === 200, {
         timeoutMs: ANSWER_MS,
       });
     }
     slowest = Math.max(slowest, performance.now() - beganMs);
     for (const [position, tail] of tails.entries())
-      await until(`the tail at node ${position + 1} gets on`, () => tail.ids.length > (before[position] ?? 0), {
+      await until(`the tail at node ${position + 1} advances`, () => tail.ids.length > (before[position] ?? 0), {
         timeoutMs: ANSWER_MS,
       });
     await Promise.all(producers.map((each) => each.progress(1)));
@@ -182,8 +182,8 @@ async function withoutFillers(node: ClusterNode): Promise<DumpedEvent[]> {
 async function requireComplete(tails: readonly GlobTail[], dump: readonly DumpedEvent[]): Promise<void> {
   const expected = dump.filter(({ namespace }) => namespace.startsWith(`/w/plain/${TAILED}`)).map(({ id }) => id);
   for (const [position, tail] of tails.entries()) {
-    await until(`the tail at node ${position + 1} has all`, () => tail.ids.length >= expected.length);
-    assert.deepEqual(tail.ids, expected, `the tail at node ${position + 1}: complete, in order, none twice`);
+    await until(`the tail at node ${position + 1} has caught up`, () => tail.ids.length >= expected.length);
+    assert.deepEqual(tail.ids, expected, `the tail at node ${position + 1} has missing, reordered or extra events`);
   }
 }
 
@@ -195,7 +195,7 @@ async function receiptsAwaitTheSecondSync(cluster: Cluster, print: Print): Promi
   const leader = await cluster.leader();
   const followers = await cluster.followers();
   const [first, second] = followers;
-  assert.ok(first !== undefined && second !== undefined, 'this takes three nodes');
+  assert.ok(first !== undefined && second !== undefined, 'slow-sync requires three nodes');
   const held: readonly (readonly [string, readonly ClusterNode[], boolean])[] = [
     ['one follower', [first], false],
     ['the leader', [leader], false],
@@ -215,7 +215,7 @@ async function receiptsAwaitTheSecondSync(cluster: Cluster, print: Print): Promi
     });
     print({ held: which, tookMs });
     if (waits)
-      assert.ok(Math.min(...tookMs) >= HELD_MS, `a receipt came before a second disk had the event: ${which} held`);
-    else assert.ok(Math.max(...tookMs) < HELD_MS, `a receipt waited for a third disk: ${which} held`);
+      assert.ok(Math.min(...tookMs) >= HELD_MS, `append acknowledged before a majority had synced (delayed: ${which})`);
+    else assert.ok(Math.max(...tookMs) < HELD_MS, `append waited for a third disk (delayed: ${which})`);
   }
 }

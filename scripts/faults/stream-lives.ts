@@ -95,10 +95,10 @@ async function agree(
   const names = ['default', ...left.keys()].sort();
   for (const node of cluster.nodes) {
     const streams = await cluster.client({ hosts: node.address }).streams();
-    assert.deepEqual(streams.map(({ name }) => name).sort(), names, `the streams that node ${node.actor} tells`);
+    assert.deepEqual(streams.map(({ name }) => name).sort(), names, `node ${node.actor} lists the wrong streams`);
     // The group of the cluster itself, and one for each stream.
     await until(
-      `node ${node.actor} has the groups of all streams, and no others`,
+      `node ${node.actor} has exactly the Raft groups of the existing streams`,
       () => node.storedGroups().length === names.length + 1,
       { state: () => node.storedGroups().join() },
     );

@@ -63,7 +63,7 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>>
 };
 
 export function pick<Item>(random: Random, items: readonly Item[]): Item {
-  return items[Math.floor(random() * items.length)] ?? assert.fail('there is nothing to pick');
+  return items[Math.floor(random() * items.length)] ?? assert.fail('cannot pick from an empty list');
 }
 
 async function restart<Result>(nodes: readonly ClusterNode[], meanwhile: () => Promise<Result>): Promise<Result> {

@@ -35,7 +35,7 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     // After a restart, the checks read the disks instead of the caches.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     await cluster.start();
-    await until('all replicas have healed', () => !namesIn('groups').some((name) => name.endsWith('.quarantined')), {
+    await until('all replicas have recovered', () => !namesIn('groups').some((name) => name.endsWith('.quarantined')), {
       timeoutMs: SETTLE_MS,
     });
     const events = await workload.verify();
@@ -95,7 +95,7 @@ function optionsOf(args: readonly string[]): MixedOptions {
   const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
   return new Command('npm run faults -- mixed')
     .option('--duration <time>', 'how long to inject faults', duration, 120_000)
-    .option('--seed <number>', 'selects the faults', atLeast(0), randomInt(2 ** 31))
+    .option('--seed <number>', 'random seed for fault selection', atLeast(0), randomInt(2 ** 31))
     .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)
     .parse(args, { from: 'user' })
     .opts<MixedOptions>();

@@ -80,7 +80,7 @@ export class Workload {
       await this.withClient({ stream }, async (client) => {
         const jobs = (await eventsOf(client)).filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
         const isDone = async (): Promise<boolean> => (await client.group('work').info()).acknowledged >= jobs;
-        await until(`the group of ${stream} has caught up`, isDone, { timeoutMs: SETTLE_MS });
+        await until(`the consumer group of ${stream} has caught up`, isDone, { timeoutMs: SETTLE_MS });
       });
     this.reading.abort();
     await Promise.all(this.readers);
@@ -94,7 +94,7 @@ export class Workload {
       const { stream } = ledger;
       await this.withClient({ stream }, (client) =>
         until(
-          `all replicas of ${stream} vote`,
+          `all replicas of ${stream} are voters`,
           async () => (await client.stream()).replicas.filter(({ voter }) => voter).length === 3,
           { timeoutMs: SETTLE_MS },
         ),
