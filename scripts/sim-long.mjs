@@ -1,8 +1,9 @@
 /**
- * `npm run sim:long -- --minutes 30`: simulates seed after seed on all cores for
- * so long, and tells what was met. Begins at a seed that depends on the time of
- * day, so that each run sees new ones, or at `--from`. Ends with 1 where a
- * property did not hold; what it prints then shows how to see it again.
+ * Usage: npm run sim:long -- [--minutes 30] [--from SEED] [--steps 20000]
+ *
+ * Simulates consecutive seeds on all cores and prints scenario counts under their `flotilla sim --json` keys. The first
+ * seed defaults to a value derived from the current time, so each run covers new seeds. If an invariant fails, prints a
+ * command to reproduce the failure and exits with code 1.
  */
 
 import { spawn } from 'node:child_process';
@@ -26,7 +27,7 @@ const { values } = parseArgs({
 });
 const minutes = Number(values.minutes);
 if (!(minutes > 0)) {
-  process.stderr.write('sim:long: --minutes takes a number above 0\n');
+  process.stderr.write('sim:long: --minutes must be a positive number\n');
   process.exit(2);
 }
 await setup();
@@ -37,7 +38,7 @@ const total = { seeds: 0, steps: 0, violations: 0, figures: new Map() };
 let next = Number(values.from);
 let toldMs = beginMs;
 process.stdout.write(
-  `seeds from ${next} on, ${values.steps} steps each, for ${minutes} minutes on ${availableParallelism()} cores\n`,
+  `starting at seed ${next}, ${values.steps} steps each, for ${minutes} minutes on ${availableParallelism()} cores\n`,
 );
 await Promise.all(Array.from({ length: availableParallelism() }, worker));
 process.stdout.write(`${told()}\n`);
@@ -66,7 +67,7 @@ async function simulate(first, last) {
   const code = await closed;
   if (code === 0 || (code === 1 && hasFound) || child.killed) return;
   total.violations++;
-  process.stdout.write(`the process for seeds ${first} to ${last} ended with ${code}\n`);
+  process.stdout.write(`the process for seeds ${first} to ${last} exited with code ${code}\n`);
 }
 
 function count({ steps, step, figures, message }) {
@@ -86,5 +87,5 @@ function count({ steps, step, figures, message }) {
 function told() {
   const seconds = (performance.now() - beginMs) / 1000;
   const violations = total.violations === 1 ? '1 violation' : `${total.violations} violations`;
-  return `${total.seeds} seeds, ${total.steps} steps, ${Math.round(total.steps / seconds)} a second: ${violations}`;
+  return `${total.seeds} seeds, ${total.steps} steps, ${Math.round(total.steps / seconds)} steps/s, ${violations}`;
 }

@@ -58,7 +58,7 @@ export async function simulate(
   let failures = 0;
   const summary = (): string => {
     const seconds = (performance.now() - beginMs) / 1000;
-    return `${ranSeeds} of ${last - first + 1} seeds, ${ranSteps} steps, ${Math.round(ranSteps / seconds)} a second`;
+    return `${ranSeeds} of ${last - first + 1} seeds, ${ranSteps} steps, ${Math.round(ranSteps / seconds)} steps/s`;
   };
   for (let seed = first; seed <= last && !output.closed; seed++) {
     try {
@@ -100,9 +100,32 @@ function seedsOf(settings: Settings): SeedRange {
   );
 }
 
+/** Table labels for the figures whose JSON keys are not self-explanatory. */
+const LABELS: Readonly<Record<string, string>> = {
+  retentions: 'retention records',
+  cuts: 'log compactions',
+  transfers: 'leader transfers',
+  damages: 'corruptions',
+  damagesRefused: 'corruption stops',
+  joined: 'nodes added',
+  left: 'nodes removed',
+  knownAgain: 'deduplicated batches',
+  sequenceRefusals: 'sequence rejections',
+  conditionsHeld: 'conditions met',
+  conditionsBroken: 'conditions failed',
+  outsidersRefused: 'impostors rejected',
+  indexAnswers: 'index lookups',
+  clocksSet: 'clock jumps',
+  logTimesSetBack: 'log time resets',
+  agedOut: 'age-based deletions',
+} satisfies Partial<Record<keyof Figures, string>>;
+
 function tableOf(figures: Figures): string {
   return Object.entries(figures)
-    .map(([name, value]) => `  ${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`).padEnd(20)} ${value}\n`)
+    .map(([name, value]) => {
+      const label = LABELS[name] ?? name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+      return `  ${label.padEnd(20)} ${value}\n`;
+    })
     .join('');
 }
 

@@ -7,5 +7,5 @@ export function between(random: Random, low: number, high: number): number {
 
 export function pick<Item>(random: Random, items: Iterable<Item>): Item {
   const all = [...items];
-  return present(all[Math.floor(random() * all.length)], 'there is something to choose from');
+  return present(all[Math.floor(random() * all.length)], 'cannot pick from an empty list');
 }

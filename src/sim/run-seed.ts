@@ -28,7 +28,7 @@ export class SimulationFailure extends Error {
   readonly replay: string;
 
   constructor({ seed, steps }: RunOptions, simulation: Simulation, cause: unknown) {
-    const property = cause instanceof Violation ? cause.property : 'the code keeps its own assertions';
+    const property = cause instanceof Violation ? cause.property : 'internal assertions hold';
     const replay = `flotilla sim --seed ${seed} --steps ${steps}`;
     super(
       [`seed ${seed}, step ${simulation.steps}: ${messageOf(cause)}`, simulation.describe(), `replay: ${replay}`].join(

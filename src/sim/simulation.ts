@@ -131,21 +131,19 @@ export class Simulation {
     cluster.links.heal();
     const { streamGroup, clusterGroup } = cluster;
     for (const group of [streamGroup, clusterGroup])
-      await this.within(10, 'a leader after the faults have ended', () => group.leader !== undefined);
+      await this.within(10, 'a leader is elected after faults stop', () => group.leader !== undefined);
     await this.within(50, 'every quarantined replica is replaced', () => this.losses?.isHealing !== true);
     const isLost = (actor: ActorId): boolean => cluster.hosts.get(actor)?.condition === 'lost';
-    await this.within(50, 'equal logs after the faults have ended', () =>
+    await this.within(50, 'logs converge after faults stop', () =>
       [streamGroup, clusterGroup].every((group) => group.areLogsEqual(isLost)),
     );
-    await this.within(50, 'the configurations of all groups name the members of the cluster', () =>
-      this.membersAreAgreed(),
-    );
+    await this.within(50, 'all Raft configurations match the cluster membership', () => this.membersAreAgreed());
     await this.readEverything();
-    await this.within(50, 'every tail with a glob gets what is committed', () => this.globTails.haveAll);
+    await this.within(50, 'filtered tails receive all committed matches', () => this.globTails.haveAll);
     this.globTails.end();
-    await this.within(200, 'a consumer group gets everything', () => this.groupMembers.haveAll);
+    await this.within(200, 'consumer groups receive all events', () => this.groupMembers.haveAll);
     this.groupMembers.end();
-    await this.within(100, 'what is too old is given up once the clocks are right', () => this.nothingIsTooOld());
+    await this.within(100, 'expired events are deleted once clocks are correct', () => this.nothingIsTooOld());
     if (this.quiescence) await this.restAndWake();
     if (this.losses !== undefined) await this.loseMajority(this.losses);
   }
@@ -155,7 +153,7 @@ export class Simulation {
     const { cluster, figures } = this;
     for (const host of cluster.hosts.values()) cluster.start(host);
     const isSettled = (): boolean => this.membersAreAgreed() && cluster.streamGroup.areLogsEqual(() => false);
-    await this.within(50, 'the members agree again after a restart', isSettled);
+    await this.within(50, 'members converge after a restart', isSettled);
     const { members } = this;
     const lost = members.slice(Math.floor(members.length / 2)).flatMap((actor) => cluster.hosts.get(actor) ?? []);
     for (const host of lost) losses.destroy(host, DEFAULT_GROUP);
@@ -173,15 +171,11 @@ export class Simulation {
     if (!whole || members.length < 3) return;
     const isQuiet = (actor: ActorId): boolean => cluster.hosts.get(actor)?.stream?.group.isQuiesced === true;
     // What an operator began before the faults ended may still change who is a member.
-    await this.within(
-      20,
-      'a group in which nothing happens quiesces',
-      () => this.members.length > 0 && this.members.every(isQuiet),
-    );
+    await this.within(20, 'an idle Raft group quiesces', () => this.members.length > 0 && this.members.every(isQuiet));
     const { leader } = this;
     if (leader === undefined || this.members.length < 3) return;
     cluster.crash(leader, true);
-    await this.within(10, 'a group that rested is led again when its leader vanishes', () => this.leader !== undefined);
+    await this.within(10, 'a quiesced Raft group replaces a failed leader', () => this.leader !== undefined);
   }
 
   describe(): string {
@@ -193,7 +187,7 @@ export class Simulation {
     await this.runWhile(() => {
       if (holds()) return false;
       if (this.cluster.queue.nextMs > untilMs)
-        throw new Violation(property, `not within ${electionTimeouts} election time-outs: ${this.describe()}`);
+        throw new Violation(property, `not satisfied within ${electionTimeouts} election timeouts: ${this.describe()}`);
       return true;
     });
   }

@@ -27,7 +27,7 @@ test('sim tells of every seed that fails how to see it again, and goes on', asyn
     assert.match(text, new RegExp(`^seed ${seed}, step \\d+: .+$`, 'm'));
     assert.match(text, new RegExp(`^replay: flotilla sim --seed ${seed} --steps 1500$`, 'm'));
   }
-  assert.match(text, /^4 of 4 seeds, \d+ steps, \d+ a second, 2 failed$/m);
+  assert.match(text, /^4 of 4 seeds, \d+ steps, \d+ steps\/s, 2 failed$/m);
   assert.match(text, /^ {2}elections +[1-9]/m);
 });
 

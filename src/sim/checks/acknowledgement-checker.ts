@@ -77,7 +77,7 @@ export class AcknowledgementChecker {
     if (record.firstCounter !== this.nextCounter)
       throw new Violation(
         'counters have no gaps',
-        `record ${record.index} begins at ${record.firstCounter} and not at ${this.nextCounter}`,
+        `record ${record.index} starts at ${record.firstCounter}, expected ${this.nextCounter}`,
       );
     if (record.kind === 'producer') this.producers.opened(record);
     this.conditions.committed(record);
@@ -91,23 +91,23 @@ export class AcknowledgementChecker {
       }
       if (batch === undefined || batch.body.count !== header.count)
         throw new Violation(
-          'a batch is whole or absent',
-          `record ${record.index} holds at ${header.baseCounter} what nobody sent`,
+          'batches are atomic',
+          `record ${record.index} contains a batch at ${header.baseCounter} that was never sent`,
         );
       if (batch.place !== undefined)
         throw new Violation(
-          'every event is present once',
-          `the batch at ${batch.place.firstCounter} is there again at ${header.baseCounter}`,
+          'events are not duplicated',
+          `the batch at ${batch.place.firstCounter} is duplicated at ${header.baseCounter}`,
         );
       if (batch.fate === 'refused')
         throw new Violation(
-          'an unknown outcome is never called a failure',
-          `the batch at ${header.baseCounter} was refused, and is committed`,
+          'an unknown outcome is never reported as a failure',
+          `the batch at ${header.baseCounter} was rejected but is committed`,
         );
       if (header.baseCounter !== this.nextCounter)
         throw new Violation(
           'counters have no gaps',
-          `a batch begins at ${header.baseCounter} and not at ${this.nextCounter}`,
+          `a batch starts at ${header.baseCounter}, expected ${this.nextCounter}`,
         );
       if (header.producer !== 0) this.producers.appended(header);
       batch.place = { firstCounter: header.baseCounter, actor: header.actor, index: record.index, term: record.term };
@@ -125,13 +125,13 @@ export class AcknowledgementChecker {
     if (batch.place === undefined || placeText(batch.place) !== placeText(told))
       throw new Violation(
         'every acknowledged event is present at its id',
-        `a batch was acknowledged at ${placeText(told)}, and is committed at ` +
-          `${batch.place === undefined ? 'no place' : placeText(batch.place)}`,
+        `a batch was acknowledged at ${placeText(told)}, but is committed at ` +
+          `${batch.place === undefined ? 'no position' : placeText(batch.place)}`,
       );
     if (firstCounter <= batch.after)
       throw new Violation(
         'real-time order',
-        `the batch at ${firstCounter} was sent when ${batch.after} had been acknowledged`,
+        `the batch at ${firstCounter} was sent after ${batch.after} had been acknowledged`,
       );
     this.acknowledgedUpTo = Math.max(this.acknowledgedUpTo, firstCounter + body.count - 1);
   }
@@ -167,20 +167,20 @@ export class AcknowledgementChecker {
       this.figures.conditionsBroken++;
       this.conditions.refused(body, error);
     } else if (!REFUSALS.has(error.code)) {
-      throw new Violation('errors have a code', `a producer was told ${error.code}: ${error.message}`);
+      throw new Violation('errors have a code', `a producer received ${error.code}: ${error.message}`);
     }
     if (batch.underWay > 0 || batch.doubtful || batch.fate === 'acknowledged') return;
     batch.fate = 'refused';
     if (batch.place !== undefined)
       throw new Violation(
-        'an unknown outcome is never called a failure',
-        `a batch is committed at ${batch.place.firstCounter}, and was answered with ${error.code}`,
+        'an unknown outcome is never reported as a failure',
+        `a batch is committed at ${batch.place.firstCounter}, but its append failed with ${error.code}`,
       );
   }
 
   private batchOf(body: PackedBody): Batch {
     const batch = this.batches.get(body.checksum);
-    if (batch === undefined) throw new Violation('a batch is whole or absent', 'an answer to what nobody sent');
+    if (batch === undefined) throw new Violation('batches are atomic', 'response to an unknown batch');
     return batch;
   }
 }
@@ -194,6 +194,6 @@ export function requireFresh(asked: number, confirmed: LogIndex): void {
   if (confirmed < asked)
     throw new Violation(
       'consistent reads are linearizable',
-      `a read was confirmed at ${confirmed}; when it was asked, ${asked} was committed`,
+      `a read was confirmed at ${confirmed}, but ${asked} was committed before it started`,
     );
 }

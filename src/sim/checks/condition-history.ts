@@ -39,8 +39,8 @@ export class ConditionHistory {
         const breaking = this.events.findLast((event) => event.counter >= from && breaks(event, condition));
         if (breaking !== undefined)
           throw new Violation(
-            'a condition holds where the batch stands',
-            `the batch at ${batch.header.baseCounter} stands behind event ${breaking.counter} in ` +
+            'append conditions hold at the commit position',
+            `the batch at ${batch.header.baseCounter} follows event ${breaking.counter} in ` +
               `${breaking.namespace}, which its conditions exclude`,
           );
       }
@@ -59,8 +59,8 @@ export class ConditionHistory {
     if (code === 'POSITION_REMOVED' && isBehindRemoved) return;
     if (event !== undefined && conditions.some((condition) => breaks(event, condition))) return;
     throw new Violation(
-      'a refusal rests on what is committed',
-      `${message}; committed there is ${event === undefined ? 'nothing' : `one in ${event.namespace}`}`,
+      'rejections reflect committed state',
+      `${message}; that position has ${event === undefined ? 'no committed event' : `an event in ${event.namespace}`}`,
     );
   }
 }

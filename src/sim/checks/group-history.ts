@@ -55,7 +55,7 @@ export class GroupHistory {
     for (const { id, namespace, parentId, metadata } of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
       const parent = parentId === undefined ? '' : formatEventId(parentId);
       if (isSystemNamespace(namespace)) this.park(id.counter, metadata?.get('parked-id') ?? '');
-      else if (namespace === ANSWERS) once(this.answered, parent, 'is answered');
+      else if (namespace === ANSWERS) once(this.answered, parent, 'received a response');
       else {
         const counters = this.wanted.get(namespace) ?? [];
         this.wanted.set(namespace, counters);
@@ -67,8 +67,8 @@ export class GroupHistory {
     const { parked = 0 } = this.state ?? {};
     if (parked !== this.parked.size)
       throw new Violation(
-        'an event is parked with its acknowledgement',
-        `${parked} are, and there are ${this.parked.size} copies`,
+        'parking and acknowledgement are atomic',
+        `${parked} events are parked, but there are ${this.parked.size} copies`,
       );
   }
 
@@ -80,7 +80,7 @@ export class GroupHistory {
 
   private park(copy: number, id: string): void {
     if ([...this.parked.values()].includes(id))
-      throw new Violation('each event has each effect once', `${id} is parked twice`);
+      throw new Violation('effects are applied exactly once', `${id} is parked twice`);
     this.parked.set(copy, id);
   }
 
@@ -112,9 +112,13 @@ export class GroupHistory {
     for (const each of settled) this.open.delete(each);
     const answers = acknowledged + parked - replayed.length;
     const kept = settled.filter((each) => each >= this.firstCounter);
-    if (answers < kept.length) throw new Violation('a group loses no event', `${answers} answers settled ${kept}`);
+    if (answers < kept.length)
+      throw new Violation('consumer groups lose no events', `${answers} acknowledgements settled ${kept}`);
     if (answers > settled.length)
-      throw new Violation('an answer counts once', `${answers} answers settled ${settled.length} events`);
+      throw new Violation(
+        'an acknowledgement counts once',
+        `${answers} acknowledgements settled ${settled.length} events`,
+      );
   }
 
   /** The leader has given an event to a member. */
@@ -122,13 +126,13 @@ export class GroupHistory {
     const text = formatEventId(id);
     const isReplay = [...this.replayed.values()].includes(text);
     if (this.isSettled(id.counter) && !isReplay)
-      throw new Violation('what is acknowledged does not come again', `${text} was delivered, and is settled`);
+      throw new Violation('acknowledged events are not redelivered', `${text} was delivered after it was settled`);
     if (this.answered.has(text))
-      throw new Violation('an answer and its acknowledgement are one', `${text} was delivered, and is answered`);
+      throw new Violation('response and acknowledgement are atomic', `${text} was redelivered after its response`);
     const before = this.wanted.get(namespace)?.find((each) => each < id.counter && !this.isSettled(each));
     if (before !== undefined && before >= this.firstCounter)
       throw new Violation(
-        'a group keeps the order of a namespace',
+        'consumer groups preserve namespace order',
         `${text} was delivered before ${before} was settled`,
       );
   }
@@ -140,6 +144,6 @@ export class GroupHistory {
 }
 
 function once(seen: Set<string>, id: string, what: string): void {
-  if (seen.has(id)) throw new Violation('each event has each effect once', `${id} ${what} twice`);
+  if (seen.has(id)) throw new Violation('effects are applied exactly once', `${id} ${what} twice`);
   seen.add(id);
 }

@@ -85,10 +85,10 @@ export class ObservedReplica {
     const { group } = this;
     if (group === undefined) return 'starting';
     const { role, term: current, commitIndex, tail, membership } = group;
-    const from = membership.outgoing.length > 0 ? ` from ${membership.outgoing}` : '';
-    const learning = membership.learners.length > 0 ? ` learning ${membership.learners}` : '';
+    const from = membership.outgoing.length > 0 ? ` outgoing ${membership.outgoing}` : '';
+    const learning = membership.learners.length > 0 ? ` learners ${membership.learners}` : '';
     const log = `log ${commitIndex}/${tail.index}`;
-    return `${role} of group ${this.id} term ${current} ${log} of ${membership.voters}${from}${learning}`;
+    return `${role} of group ${this.id} term ${current} ${log} voters ${membership.voters}${from}${learning}`;
   }
 
   /** The process has ended. */
@@ -137,15 +137,15 @@ export class ObservedReplica {
    */
   recovered({ hardState, tail, replica }: RecoveredGroup): boolean {
     if (replica !== this.replicaId) this.replaceWith(replica);
-    const property = 'what the storage has answered outlives every crash';
+    const property = 'confirmed writes survive crashes';
     const asked = this.writing.flatMap((request) => request.hardState ?? []);
     if (
       ![this.storedHardState, ...asked].some((each) => each.term === hardState.term && each.vote === hardState.vote)
     ) {
       throw new Violation(
         property,
-        `${this.actor} had stored term ${this.storedHardState.term} with vote ${this.storedHardState.vote}; ` +
-          `it found ${hardState.term} with ${hardState.vote}`,
+        `node ${this.actor} had stored term ${this.storedHardState.term} with vote ${this.storedHardState.vote}; ` +
+          `it recovered term ${hardState.term} with vote ${hardState.vote}`,
       );
     }
     const found = this.historyOf(tail);
@@ -154,7 +154,7 @@ export class ObservedReplica {
     if (last !== undefined && found[kept - 1]?.checksum !== last.checksum) {
       throw new Violation(
         property,
-        `${this.actor} had stored record ${kept} of term ${last.term}; its log now ends at ${tail.index}`,
+        `node ${this.actor} had stored record ${kept} of term ${last.term}; its log now ends at ${tail.index}`,
       );
     }
     const before = this.records.at(-1);
@@ -170,7 +170,7 @@ export class ObservedReplica {
   /** Only a replica with a new id may start without its predecessor's promises. */
   private replaceWith(replicaId: number | undefined): void {
     if (this.quarantined.has(replicaId))
-      throw new Violation('a replica id is never reused', `${this.actor} has replica ${replicaId} again`);
+      throw new Violation('a replica id is never reused', `node ${this.actor} reused replica id ${replicaId}`);
     this.quarantined.set(this.replicaId, this.stored);
     this.replicaId = replicaId;
     this.records = [];
@@ -191,7 +191,10 @@ export class ObservedReplica {
     for (let { index, checksum } = tail; index > 0; index = logIndex(index - 1)) {
       const record = this.known.get(`${index} ${checksum}`);
       if (record === undefined)
-        throw new Violation('no log holds what nobody wrote', `${this.actor} found record ${index}, unknown to all`);
+        throw new Violation(
+          'logs contain only submitted records',
+          `node ${this.actor} recovered unknown record ${index}`,
+        );
       found[index - 1] = record;
       checksum = record.previousChecksum;
     }

@@ -50,12 +50,12 @@ export class ProducerHistory {
     if (epoch !== producer.epoch)
       throw new Violation(
         'a fenced producer appends nothing',
-        `${id} has epoch ${producer.epoch}, and a batch of epoch ${epoch} is committed`,
+        `${id} has epoch ${producer.epoch}, but a batch of epoch ${epoch} is committed`,
       );
     if (sequence !== producer.batches.length + 1)
       throw new Violation(
-        "a producer's batches are there once and in order",
-        `batch ${sequence} of ${id} is committed behind batch ${producer.batches.length}`,
+        "a producer's batches are stored once and in order",
+        `batch ${sequence} of ${id} is committed after batch ${producer.batches.length}`,
       );
     producer.batches.push(bodyChecksum);
   }
@@ -68,13 +68,13 @@ export class ProducerHistory {
   told({ id, epoch, sequence }: OpenedProducer, before: number): void {
     const producer = this.of(id);
     if (producer.held.has(epoch))
-      throw new Violation('an epoch has one holder', `two were told that they have epoch ${epoch} of ${id}`);
+      throw new Violation('an epoch has one holder', `two producers were granted epoch ${epoch} of ${id}`);
     producer.held.add(epoch);
     if (epoch > producer.epoch || sequence > producer.batches.length || sequence < before)
       throw new Violation(
-        'a producer is told what is committed',
-        `of ${id} epoch ${producer.epoch} and ${producer.batches.length} batches are committed; it was told ` +
-          `${epoch} and ${sequence}, and had asked when ${before} were`,
+        'producer responses reflect committed state',
+        `${id} has epoch ${producer.epoch} and ${producer.batches.length} committed batches, but received epoch ` +
+          `${epoch} and sequence ${sequence}; ${before} batches were committed before the request`,
       );
   }
 
@@ -85,28 +85,29 @@ export class ProducerHistory {
     { code }: FlotillaError,
     before: number,
   ): void {
-    const what = `${id} was told ${code} for batch ${sequence} of epoch ${epoch}`;
+    const what = `${id} received ${code} for batch ${sequence} of epoch ${epoch}`;
     // A producer without a name is known from its first batch on: before that none of its others goes in.
     const isEarly = epoch === UNNAMED_EPOCH && sequence > 1 && before === 0;
     if (isEarly && (code === 'PRODUCER_EXPIRED' || code === 'SEQUENCE_GAP')) return;
     const producer = this.of(id);
     const isRemembered = sequence > producer.batches.length - LIMITS.producerBatches;
-    if (code === 'PRODUCER_EXPIRED' && isRemembered) throw new Violation('a producer is remembered', what);
+    if (code === 'PRODUCER_EXPIRED' && isRemembered) throw new Violation('producer state is retained', what);
     if (code === 'PRODUCER_FENCED' && epoch >= producer.epoch)
-      throw new Violation('a refusal rests on what is committed', `${what}; its epoch is ${producer.epoch}`);
+      throw new Violation('rejections reflect committed state', `${what}; its epoch is ${producer.epoch}`);
     if (code === 'SEQUENCE_GAP' && sequence <= before + 1)
-      throw new Violation('a refusal rests on what is committed', `${what}; ${before} were committed when it was sent`);
+      throw new Violation('rejections reflect committed state', `${what}; ${before} batches were already committed`);
     const there = producer.batches[sequence - 1];
     if (code === 'SEQUENCE_REUSED' && (there === undefined || there === checksum))
       throw new Violation(
-        'a refusal rests on what is committed',
-        `${what}; committed is ${there === undefined ? 'none' : 'that very batch'}`,
+        'rejections reflect committed state',
+        `${what}; ${there === undefined ? 'no such batch' : 'the same batch'} is committed`,
       );
   }
 
   private of(id: number): Producer {
     const producer = this.producers.get(id);
-    if (producer === undefined) throw new Violation('a producer is told what is committed', `${id} was never opened`);
+    if (producer === undefined)
+      throw new Violation('producer responses reflect committed state', `${id} was never opened`);
     return producer;
   }
 }

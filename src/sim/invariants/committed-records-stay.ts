@@ -30,7 +30,7 @@ export class CommittedHistory {
  * of the leader's own term (section 3.6.2).
  */
 export function committedRecordsStay(history: CommittedHistory): Invariant {
-  const property = 'committed records stay';
+  const property = 'committed records never change';
   const seen = new Map<ActorId, number>();
 
   const follow = (
@@ -40,14 +40,14 @@ export function committedRecordsStay(history: CommittedHistory): Invariant {
   ): void => {
     const before = seen.get(node.actor) ?? 0;
     if (through < before)
-      throw new Violation(property, `the commit index of ${node.actor} went from ${before} to ${through}`);
+      throw new Violation(property, `the commit index of node ${node.actor} decreased from ${before} to ${through}`);
     for (let index = before + 1; index <= through; index++) {
       const record = node.records[index - 1];
       const committed = history.records[index - 1];
       if (record === undefined)
         throw new Violation(
           property,
-          `${node.actor} has committed ${index}, and its log ends at ${node.records.length}`,
+          `node ${node.actor} has committed ${index}, but its log ends at ${node.records.length}`,
         );
       if (committed === undefined) {
         if (nodes !== undefined) requireDurable(node, record, nodes);
@@ -55,7 +55,7 @@ export function committedRecordsStay(history: CommittedHistory): Invariant {
       } else if (committed.checksum !== record.checksum) {
         throw new Violation(
           property,
-          `${node.actor} has committed ${describe(record)}; before that another ${describe(committed)} was`,
+          `node ${node.actor} has committed ${describe(record)}, which conflicts with committed ${describe(committed)}`,
         );
       }
     }
@@ -75,7 +75,7 @@ export function committedRecordsStay(history: CommittedHistory): Invariant {
       if (node.changedFrom <= before)
         throw new Violation(
           property,
-          `${actor} wrote over record ${node.changedFrom}, and ${before} is committed there`,
+          `node ${actor} overwrote record ${node.changedFrom}, but its commit index is ${before}`,
         );
       if (group.commitIndex === before) return;
       const news = group.commitIndex > history.records.length;
@@ -84,7 +84,7 @@ export function committedRecordsStay(history: CommittedHistory): Invariant {
       if (news && group.role === 'leader' && last?.term !== group.term)
         throw new Violation(
           'a leader counts only records of its own term',
-          `${actor} leads term ${group.term} and has committed record ${last?.index} of term ${last?.term}`,
+          `node ${actor} leads term ${group.term} and has committed record ${last?.index} of term ${last?.term}`,
         );
     },
   };
@@ -99,9 +99,9 @@ function requireDurable(node: ObservedReplica, record: LogRecord, nodes: Readonl
   const holders = [...nodes.keys()].filter(holds);
   const { voters, outgoing } = node.configurationBefore;
   throw new Violation(
-    'committed is durable on a majority',
-    `${node.actor} has committed ${describe(record)}, which is on the disks of [${holders}] of [${voters}] ` +
-      `and [${outgoing}]`,
+    'committed records are durable on a majority',
+    `node ${node.actor} has committed ${describe(record)}, which is durable on [${holders}] with voters [${voters}] ` +
+      `and outgoing voters [${outgoing}]`,
   );
 }
 

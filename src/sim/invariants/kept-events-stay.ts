@@ -11,7 +11,7 @@ import type { Invariant } from './invariant.js';
  * readers of a process that runs it never begins earlier than it did.
  */
 export function keptEventsStay(history: CommittedHistory): Invariant {
-  const property = 'what the log has not given up is there';
+  const property = 'retained events stay available';
   let latest: LogBegin = StreamMachine.initial().begin;
   let seen = 0;
   const firsts = new Map<ActorId, number>();
@@ -39,14 +39,14 @@ export function keptEventsStay(history: CommittedHistory): Invariant {
     )
       throw new Violation(
         property,
-        `the log of ${actor} begins after record ${begin.index}, for readers with event ` +
-          `${first.firstCounter}; by what is committed it begins with event ${latest.firstCounter}`,
+        `the log of node ${actor} starts after record ${begin.index}, with first readable event ` +
+          `${first.firstCounter}; the committed retention point is event ${latest.firstCounter}`,
       );
     const before = firsts.get(actor) ?? 0;
     if (first.firstCounter < before)
       throw new Violation(
-        'the begin of a stream never goes back',
-        `that of ${actor} went from ${before} to ${first.firstCounter}`,
+        'the start of a stream never moves backwards',
+        `the start on node ${actor} moved from ${before} to ${first.firstCounter}`,
       );
     firsts.set(actor, first.firstCounter);
   };

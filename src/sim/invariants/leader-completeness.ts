@@ -19,7 +19,7 @@ export function leaderCompleteness(history: CommittedHistory): Invariant {
       if (last !== undefined && records[position]?.checksum !== last.checksum)
         throw new Violation(
           property,
-          `${actor} leads term ${term} and lacks record ${last.index} of term ${last.term}, committed before`,
+          `node ${actor} leads term ${term} but lacks committed record ${last.index} of term ${last.term}`,
         );
     },
   };

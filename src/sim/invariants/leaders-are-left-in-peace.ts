@@ -8,7 +8,7 @@ import type { Invariant } from './invariant.js';
  * What counts is when the request came: the answer may wait for the disk.
  */
 export function leadersAreLeftInPeace(electionTimeoutMs: number): Invariant {
-  const property = 'no pre-vote while a leader is heard';
+  const property = 'no pre-vote while a leader is active';
   const heardMs = new Map<ActorId, number>();
   /** Requests that came while no leader was heard: voter, candidate, term. */
   const fair = new Set<string>();
@@ -33,7 +33,7 @@ export function leadersAreLeftInPeace(electionTimeoutMs: number): Invariant {
       if (!fair.has(`${from} ${to} ${message.term}`))
         throw new Violation(
           property,
-          `${from} granted ${to} a pre-vote for term ${message.term}, and hears leader ${group?.leader}`,
+          `node ${from} granted ${to} a pre-vote for term ${message.term} despite active leader ${group?.leader}`,
         );
     },
   };

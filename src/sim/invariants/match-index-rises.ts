@@ -4,7 +4,7 @@ import type { Invariant } from './invariant.js';
 
 /** What a leader knows a member to hold never shrinks within its term, as long as that stays a member. */
 export function matchIndexRises(): Invariant {
-  const property = 'the match index never goes back';
+  const property = 'the match index never decreases';
   const known = new Map<ActorId, { readonly term: Term; readonly matches: ReadonlyMap<ActorId, LogIndex> }>();
   return {
     property,
@@ -19,7 +19,7 @@ export function matchIndexRises(): Invariant {
         if (index < least)
           throw new Violation(
             property,
-            `that of ${peer} at ${actor} in term ${group.term} went from ${least} to ${index}`,
+            `match index of node ${peer} on leader ${actor} in term ${group.term} decreased from ${least} to ${index}`,
           );
       }
     },

@@ -9,7 +9,7 @@ import type { Invariant } from './invariant.js';
  * the history says: the members are those of the last configuration in its log.
  */
 export function membershipIsTheLogs(): Invariant {
-  const property = 'state reached through a snapshot is that of the log';
+  const property = 'membership matches the log';
   /** The index of the last configuration, by node; 0 where there is none. */
   const lastAt = new Map<ActorId, number>();
 
@@ -27,7 +27,7 @@ export function membershipIsTheLogs(): Invariant {
     if (`${voters}/${outgoing}/${learners}` !== `${membership.voters}/${membership.outgoing}/${membership.learners}`)
       throw new Violation(
         property,
-        `${actor} has the voters ${membership.voters}, and record ${last} of its log names ${voters}`,
+        `node ${actor} has voters ${membership.voters}, but record ${last} of its log lists ${voters}`,
       );
   };
 

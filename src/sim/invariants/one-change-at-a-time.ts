@@ -7,7 +7,7 @@ import type { Invariant } from './invariant.js';
  * Ongaro's correction of it, raft-dev 2015).
  */
 export function oneChangeAtATime(): Invariant {
-  const property = 'one change of the members at a time';
+  const property = 'one membership change at a time';
   return {
     property,
     stepped({ actor, group, records, changedFrom }) {
@@ -19,13 +19,13 @@ export function oneChangeAtATime(): Invariant {
         if (before !== undefined && before.index > group.commitIndex)
           throw new Violation(
             property,
-            `${actor} changes the members in record ${record.index}, and record ${before.index} with the ` +
-              'change before is not committed',
+            `node ${actor} changed membership in record ${record.index}, but record ${before.index} with the ` +
+              'previous change is not committed',
           );
         if (records[group.commitIndex - 1]?.term !== group.term)
           throw new Violation(
             property,
-            `${actor} changes the members before a record of its term ${group.term} is committed`,
+            `node ${actor} changed membership before a record of its term ${group.term} was committed`,
           );
       }
     },

@@ -11,7 +11,7 @@ export function oneLeaderPerTerm(): Invariant {
     stepped({ actor, group }) {
       if (group?.role !== 'leader') return;
       const leader = leaders.get(group.term) ?? actor;
-      if (leader !== actor) throw new Violation(property, `${leader} and ${actor} both lead term ${group.term}`);
+      if (leader !== actor) throw new Violation(property, `nodes ${leader} and ${actor} both lead term ${group.term}`);
       leaders.set(group.term, actor);
     },
   };

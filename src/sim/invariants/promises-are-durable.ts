@@ -3,7 +3,7 @@ import type { Invariant } from './invariant.js';
 
 /** No message leaves that speaks of a term, a vote or a record which a crash could undo (section 3.8). */
 export function promisesAreDurable(): Invariant {
-  const property = 'no message promises what is not durable';
+  const property = 'state is durable before it is sent';
   return {
     property,
     sent({ from, to, message }, { storedHardState, stored }) {
@@ -14,7 +14,7 @@ export function promisesAreDurable(): Invariant {
       if (!isPreVote && message.term > term)
         throw new Violation(
           property,
-          `${from} sent a ${message.type} of term ${message.term}; its disk knows term ${term}`,
+          `node ${from} sent a ${message.type} of term ${message.term}; its persisted term is ${term}`,
         );
       if (
         message.type === 'vote-response' &&
@@ -23,9 +23,12 @@ export function promisesAreDurable(): Invariant {
         term === message.term &&
         vote !== to
       )
-        throw new Violation(property, `${from} voted for ${to} in term ${term}; on its disk the vote is ${vote}`);
+        throw new Violation(property, `node ${from} voted for ${to} in term ${term}; its persisted vote is ${vote}`);
       if (message.type === 'append-result' && message.accepted && message.index > stored.length)
-        throw new Violation(property, `${from} acknowledged record ${message.index}; its disk holds ${stored.length}`);
+        throw new Violation(
+          property,
+          `node ${from} acknowledged record ${message.index}; its log on disk ends at ${stored.length}`,
+        );
     },
   };
 }

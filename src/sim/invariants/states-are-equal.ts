@@ -11,7 +11,7 @@ import type { Invariant } from './invariant.js';
  * So all who have applied as much agree, on where the log begins, too.
  */
 export function statesAreEqual(history: CommittedHistory, kind: Pick<StoredMachine, 'initial'>): Invariant {
-  const property = 'state reached through a snapshot is that of replay';
+  const property = 'snapshot state matches log replay';
   const truth = kind.initial();
   /** The state by applied index. */
   const states: string[] = [textOf(truth.encode())];
@@ -27,7 +27,7 @@ export function statesAreEqual(history: CommittedHistory, kind: Pick<StoredMachi
     if (appliedIndex > history.records.length)
       throw new Violation(
         property,
-        `${actor} has applied record ${appliedIndex}, and ${history.records.length} are committed`,
+        `node ${actor} has applied record ${appliedIndex}, but only ${history.records.length} are committed`,
       );
     for (const record of history.records.slice(states.length - 1)) {
       truth.apply(record);
@@ -37,7 +37,7 @@ export function statesAreEqual(history: CommittedHistory, kind: Pick<StoredMachi
     if (state !== states[appliedIndex])
       throw new Violation(
         property,
-        `${actor} has applied ${appliedIndex} records, to ${state}; they lead to ${states[appliedIndex]}`,
+        `node ${actor} has applied ${appliedIndex} records and has state ${state}, expected ${states[appliedIndex]}`,
       );
   };
 

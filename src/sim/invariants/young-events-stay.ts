@@ -58,7 +58,7 @@ export interface TrueTime {
  */
 export function youngEventsStay(time: TrueTime): Invariant {
   const { births } = time;
-  const property = 'no event is given up before it is too old';
+  const property = 'no event expires early';
   let inForce: { readonly settings: StreamSettings; untilMs: number }[] = [];
 
   const follow = ({ settings }: { readonly settings: StreamSettings | undefined }): void => {
@@ -87,7 +87,7 @@ export function youngEventsStay(time: TrueTime): Invariant {
     if (!isOld && !isTooMuch)
       throw new Violation(
         property,
-        `${node.actor} gives up all before ${firstCounter} though record ${youngest.index} is ${ageMs} ms ` +
+        `node ${node.actor} deleted events before ${firstCounter}, but record ${youngest.index} is ${ageMs} ms ` +
           `old: ${JSON.stringify(inForce)}`,
       );
     if (!isTooMuch) time.agedOut();

@@ -30,6 +30,8 @@ import { type Host, type Letter, Process, Turns } from './process.js';
 import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
 import { EventQueue, HostClock } from './time.js';
 
+const CONDITION_LABELS = { whole: 'data intact', damaged: 'data corrupt', lost: 'data lost' };
+
 /** Short times, so that many elections fit into a run. */
 export const SETTINGS: Settings = {
   electionTimeoutMs: 150,
@@ -184,7 +186,7 @@ export class Cluster {
         tellClock: (to, message) => this.clocks.carry(() => this.links.tellClock(actor, to, message)),
         forward: (to, batch) => this.links.forward(process, to, batch),
       },
-      onUnknownGroup: (group) => assert(false, `nobody speaks of group ${group}`),
+      onUnknownGroup: (group) => assert(false, `message for unknown Raft group ${group}`),
       // The same write may have committed records of the stream, which the checks must see first.
       onFailed: (error) =>
         error instanceof ClusterReplicaLost ? this.defer(() => this.failed(host, error)) : this.failed(host, error),
@@ -256,7 +258,7 @@ export class Cluster {
       const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
       if (lost.includes(true)) this.figures.lostWrites++;
       const { cluster, streams } = process.takePart(watched(storage, process, replicas, bug?.storing));
-      this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'the stream is stored'));
+      this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'default stream not found'));
       this.clusterGroup.started(host.actor, cluster.group);
       if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);
       storage.heal(this.links.recordSourceOf(process));
@@ -280,7 +282,7 @@ export class Cluster {
   }
 
   private streamStarted(actor: ActorId, stream: Stream): void {
-    this.options.bug?.started?.(stream, present(this.hosts.get(actor)?.storage, 'the storage is open'));
+    this.options.bug?.started?.(stream, present(this.hosts.get(actor)?.storage, 'storage is not open'));
     this.streamGroup.started(actor, stream.group, stream);
   }
 
@@ -308,14 +310,14 @@ export class Cluster {
       this.violation ??=
         error instanceof Violation
           ? error
-          : new Violation('a node stops only for a reason', `${host.actor}: ${messageOf(error)}`);
+          : new Violation('nodes do not stop unexpectedly', `${host.actor}: ${messageOf(error)}`);
     }
   }
 
   // What follows
 
   private observe(id: GroupId, history: CommittedHistory, more: readonly Invariant[]): ObservedGroup {
-    const kind = present(GROUPS.get(id), 'each group has its state machine');
+    const kind = present(GROUPS.get(id), 'Raft group has no state machine');
     const invariants = [...invariantsOfGroup(history, kind, SETTINGS.electionTimeoutMs), ...more];
     return new ObservedGroup({ id, history, invariants, figures: id === DEFAULT_GROUP ? this.figures : noFigures() });
   }
@@ -366,7 +368,7 @@ export class Cluster {
     return [...this.hosts.values()]
       .map(({ actor, condition, process }) =>
         process === undefined
-          ? `${actor} down (${condition})`
+          ? `${actor} down (${CONDITION_LABELS[condition]})`
           : `${actor} ${this.replicasOf(actor)
               .map((replica) => replica.describe())
               .join(' and ')}`,

@@ -66,8 +66,8 @@ export class SimulatedDatabase {
   /** A flipped bit in a table: another value, and no error. */
   damageTable(random: Random): void {
     const keys = [...this.tables.keys()];
-    const key = present(keys[Math.floor(random() * keys.length)], 'a table has entries');
-    const bytes = Uint8Array.from(present(this.tables.get(key), 'the key is there'));
+    const key = present(keys[Math.floor(random() * keys.length)], 'table is empty');
+    const bytes = Uint8Array.from(present(this.tables.get(key), 'key not found'));
     const at = Math.floor(random() * bytes.byteLength);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << Math.floor(random() * 8));
     this.tables.set(key, bytes);

@@ -100,7 +100,7 @@ export class SimulatedDirectory {
 
   rename(from: string, to: string): void {
     const inode = this.entries.get(from);
-    assert(inode !== undefined, `there is no ${from}`);
+    assert(inode !== undefined, `${from} does not exist`);
     this.change({ removed: from, made: { name: to, inode } });
   }
 

@@ -100,9 +100,9 @@ export class SimulatedHost extends Host {
       const record = records[index - 1];
       if (bytes !== undefined && record !== undefined && Buffer.compare(bytes, record.bytes) === 0) continue;
       throw new Violation(
-        'a node refuses a log with a hole',
-        `${this.actor} has started, and record ${index} in its open segment is ` +
-          `${bytes === undefined ? 'missing' : 'damaged'}`,
+        'a node does not start with a gap in its log',
+        `node ${this.actor} started, but record ${index} in its open segment is ` +
+          `${bytes === undefined ? 'missing' : 'corrupt'}`,
       );
     }
   }

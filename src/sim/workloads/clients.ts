@@ -107,13 +107,13 @@ export class Clients {
 
   /** What a node gave out from a record on is what was committed there. */
   compare({ actor }: SimulatedHost, from: LogIndex, records: readonly LogRecord[]): void {
-    const property = 'consumers see what is committed';
-    if (records.length === 0) throw new Violation(property, `${actor} gave out nothing from record ${from} on`);
+    const property = 'reads return committed records';
+    if (records.length === 0) throw new Violation(property, `node ${actor} returned no records from index ${from}`);
     this.cluster.figures.recordsRead += records.length;
     for (const [position, { index, bytes }] of records.entries()) {
       const committed = this.cluster.streamGroup.history.records[index - 1];
       if (index !== from + position || committed === undefined || Buffer.compare(committed.bytes, bytes) !== 0)
-        throw new Violation(property, `${actor} gave out another record ${index} than the committed one`);
+        throw new Violation(property, `node ${actor} returned a record ${index} that differs from the committed one`);
     }
   }
 }

@@ -11,7 +11,7 @@ const TAILS = 2;
 const GLOBS = ['/w/plain/b*', '/w/*/[a-c]', '/w/plain/g', '/w/**'];
 /** How often one goes elsewhere though it gets on. */
 const MOVES = 0.1;
-const PROPERTY = 'a tail with a glob sees what it matches: all, in order, none twice';
+const PROPERTY = 'filtered tails return every match once and in order';
 
 /**
  * Consumers that tail with a glob. The numbers come from a source of their own: they change nothing for others but what
@@ -126,7 +126,7 @@ class GlobTail {
       if (from > stream.group.commitIndex) return;
       const found = await reads.next(from, stream.group.commitIndex);
       if (signal.aborted) return;
-      this.next = advanced(from, logIndex(found.through + 1), 'a tail with a glob');
+      this.next = advanced(from, logIndex(found.through + 1), 'a filtered tail');
       this.compare(host, from, found);
     }
   }
@@ -141,8 +141,8 @@ class GlobTail {
       if (given.length === expected.length && given.every((text, at) => text === expected[at])) return;
       throw new Violation(
         PROPERTY,
-        `${actor} gave out for ${this.glob.pattern}, of the records ${from} to ${found.through}: ` +
-          `[${given.join(', ')}] and not [${expected.join(', ')}]`,
+        `node ${actor} returned wrong events for ${this.glob.pattern} in records ${from} to ${found.through}: ` +
+          `got [${given.join(', ')}], expected [${expected.join(', ')}]`,
       );
     });
   }
@@ -178,7 +178,7 @@ class ExpectedEvents {
     const known = this.known[index];
     if (known !== undefined) return known;
     const record = this.cluster.streamGroup.history.records[index - 1];
-    if (record === undefined) throw new Violation(PROPERTY, `record ${index} was given out, and is committed nowhere`);
+    if (record === undefined) throw new Violation(PROPERTY, `record ${index} was returned but is not committed`);
     const events = record.kind === 'events' ? batchesOf(record).flatMap((batch) => eventsOf(batch)) : [];
     const found = events.map((event) => ({ namespace: event.namespace, text: textOf(event) }));
     this.known[index] = found;

@@ -90,7 +90,7 @@ class GroupMember {
   private async join(host: SimulatedHost, process: Process): Promise<void> {
     const { stream } = process;
     try {
-      if (stream === undefined) throw new FlotillaError('NOT_READY', 'the process has just begun');
+      if (stream === undefined) throw new FlotillaError('NOT_READY', 'the process is still starting');
       const { consumers } = stream;
       if (stream.state.groups.get(GROUP) === undefined)
         await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position: 0 });
@@ -122,7 +122,7 @@ class GroupMember {
     const key = `event ${event.id.counter} in term ${term}`;
     if (nowMs < (this.leases.get(key)?.untilMs ?? nowMs))
       this.cluster.defer(() => {
-        throw new Violation('an event is with one member at a time', `${key} was delivered while a member held it`);
+        throw new Violation('one consumer holds an event at a time', `${key} was delivered while a consumer held it`);
       });
     this.leases.set(key, { id, untilMs: nowMs + SETTINGS.ackTimeoutMs, member: this });
   }

@@ -62,8 +62,8 @@ export class SequencedClient {
         acknowledgements.opened(opened, before);
         if (opened.epoch > this.acknowledged.epoch && opened.sequence < this.acknowledged.sequence)
           throw new Violation(
-            'a producer is remembered',
-            `${this.name} was told ${opened.sequence}, after ${this.acknowledged.sequence}`,
+            'producer state is retained',
+            `${this.name} received sequence ${opened.sequence} after ${this.acknowledged.sequence} was acknowledged`,
           );
       });
       // A node that led may answer late, when the next epoch is open elsewhere.
