@@ -42,7 +42,7 @@ async function measure(label, children, consume) {
   const startMs = performance.now();
   const seen = await consume();
   const elapsedMs = performance.now() - startMs;
-  if (seen < EVENTS) throw new Error(`${label}: ${seen} events came of ${EVENTS}`);
+  if (seen < EVENTS) throw new Error(`${label}: received ${seen} of ${EVENTS} events`);
   const { user, system } = process.cpuUsage(client);
   const perEvent = (us) => Number((us / seen).toFixed(1));
   const eventsPerSecond = Math.round((seen / elapsedMs) * 1000);
@@ -71,7 +71,7 @@ async function readAsGroup(client, name, members, order = 'namespace') {
   const options = { concurrency: CONCURRENCY, signal: stop.signal };
   await Promise.all(Array.from({ length: members }, () => group.run(handler, options)));
   const { acknowledged } = await group.info();
-  if (acknowledged !== EVENTS) throw new Error(`${acknowledged} events are acknowledged of ${EVENTS}`);
+  if (acknowledged !== EVENTS) throw new Error(`${acknowledged} of ${EVENTS} events were acknowledged`);
   return seen;
 }
 
@@ -108,7 +108,7 @@ async function startFlotilla() {
   return {
     plain: () => measure('plain read', cluster.children, () => readPlainly(client)),
     tail: () => measure('tail', cluster.children, () => tailPlainly(client)),
-    tailingGroup: (round) => measure('tail of 8 members', cluster.children, () => tailAsGroup(client, `t${round}`)),
+    tailingGroup: (round) => measure('tail with 8 consumers', cluster.children, () => tailAsGroup(client, `t${round}`)),
     group: (round, members, order = 'namespace') =>
       measure(`group of ${members}, order ${order}`, cluster.children, () =>
         readAsGroup(client, `g${round}-${members}-${order}`, members, order),
@@ -194,7 +194,8 @@ async function untilItWorks(call) {
 }
 
 const nats = await natsClient();
-if (nats === undefined) console.error('JetStream is left out: the head of this file says what it needs');
+if (nats === undefined)
+  console.error('skipping JetStream: nats-server or its client was not found; see bench/groups.mjs for setup');
 const running = [];
 try {
   const flotilla = await startFlotilla();
@@ -214,16 +215,16 @@ try {
     const eight = await flotilla.group(round, 8);
     const jetstreamOfEight = await other?.consume(round, 8);
     if (round <= WARM_UP_ROUNDS) continue;
-    note('one member / plain read', one, plain);
-    note('eight members / plain read', eight, plain);
-    note('one member / JetStream with one', one, jetstream);
-    note('one member without an order / JetStream with one', unordered, jetstream);
-    note('eight members / JetStream with eight', eight, jetstreamOfEight);
+    note('one consumer / plain read', one, plain);
+    note('eight consumers / plain read', eight, plain);
+    note('one consumer / JetStream with one', one, jetstream);
+    note('one unordered consumer / JetStream with one', unordered, jetstream);
+    note('eight consumers / JetStream with eight', eight, jetstreamOfEight);
   }
   const tailing = [];
   for (let round = 1; round <= rounds; round++)
     tailing.push((await flotilla.tailingGroup(round)) / (await flotilla.tail()));
-  ratios['eight members / tail, under a producer'] = tailing;
+  ratios['eight consumers / tail, with a live producer'] = tailing;
   for (const [ratio, values] of Object.entries(ratios))
     print({ ratio, median: Number(values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)].toFixed(2)) });
 } finally {

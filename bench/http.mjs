@@ -59,7 +59,7 @@ async function tails({ client, url, pid }) {
   const lastMs = performance.now();
   await client.produce({ namespace: '/tailed', data: 'the end' });
   const [code] = await ended;
-  if (code !== 0) throw new Error('an event stream broke');
+  if (code !== 0) throw new Error('an SSE subscriber failed');
   clearInterval(watch);
   const slowestTailMs = Math.round(performance.now() - lastMs);
   print({ tails: TAILS, ...figures, slowestTailMs, moreMB: Math.round(most - before) });

@@ -132,7 +132,7 @@ function order() {
 async function take(limit, options) {
   let seen = 0;
   for await (const _event of client.read({ ...options, limit })) seen++;
-  if (seen !== limit) throw new Error(`${seen} events came of ${limit}`);
+  if (seen !== limit) throw new Error(`received ${seen} of ${limit} events`);
 }
 
 async function timed(what, action) {
@@ -145,7 +145,7 @@ async function readAll(what, options = {}) {
   const begun = performance.now();
   let seen = 0;
   for await (const events of client.readBatches(options)) seen += events.length;
-  if (seen !== produced) throw new Error(`${seen} events came of ${produced}`);
+  if (seen !== produced) throw new Error(`received ${seen} of ${produced} events`);
   const seconds = secondsSince(begun);
   print({ event: `read ${what}`, seconds, perSecond: Math.round(seen / seconds), ...peakMemory() });
 }
@@ -165,7 +165,7 @@ async function dropHalf() {
   const plainRmMs = Math.round(performance.now() - plain);
   const mebibytes = (bytes) => Math.round(bytes / 2 ** 20);
   print({
-    event: 'half dropped',
+    event: 'half deleted',
     answeredMs,
     freedMs,
     plainRmMs,

@@ -96,9 +96,9 @@ async function measure(client, child, label, total) {
     const glob = NAMESPACES[(7 + 13 * at) % NAMESPACES.length];
     const part = await timeRead(client, child, glob);
     const whole = await timeRead(client, child);
-    if (whole.events !== total) throw new Error(`${whole.events} events came back of ${total}`);
+    if (whole.events !== total) throw new Error(`received ${whole.events} of ${total} events`);
     if (Math.abs(part.events - total / NAMESPACES.length) > BATCH_EVENTS)
-      throw new Error(`${part.events} events of ${glob}`);
+      throw new Error(`unexpected event count for ${glob}: ${part.events}`);
     if (at === 0) print({ label, firstRead: true, allSeconds: round(whole.seconds), oneSeconds: round(part.seconds) });
     all.push(whole);
     one.push(part);

@@ -57,7 +57,9 @@ async function untilAll(positions, isTrue) {
     const figures = await Promise.all(positions.map(figuresOf));
     if (isTrue(figures)) return since(startMs);
     if (since(startMs) > SETTLED_WITHIN_MS)
-      throw new Error(`still not after ${SETTLED_WITHIN_MS} ms: ${JSON.stringify(figures)}`);
+      throw new Error(
+        `the cluster did not reach the expected state within ${SETTLED_WITHIN_MS} ms: ${JSON.stringify(figures)}`,
+      );
     await sleep(POLL_MS);
   }
 }

@@ -52,7 +52,7 @@ async function consume(client, total) {
   let seen = 0;
   const start = performance.now();
   for await (const events of client.readBatches({ consistency: 'confirmed' })) seen += events.length;
-  if (seen !== total) throw new Error(`${seen} events came back of ${total}`);
+  if (seen !== total) throw new Error(`received ${seen} of ${total} events`);
   print({ flotilla: 'consume', consumedPerSecond: Math.round((seen / (performance.now() - start)) * 1000) });
 }
 
