@@ -14,7 +14,7 @@ try {
   const { status, error, stderr } = spawnSync(buf, ['generate', '--output', scratch], { cwd: ROOT, encoding: 'utf8' });
   if (status !== 0) throw new Error(`buf generate failed: ${error?.message ?? stderr}`);
   const differing = differences(join(scratch, GENERATED), join(ROOT, GENERATED));
-  for (const path of differing) console.log(`${GENERATED}/${path} is not what proto/ says`);
+  for (const path of differing) console.log(`${GENERATED}/${path} is out of date with proto/`);
   if (differing.length > 0) process.exitCode = 1;
 } finally {
   rmSync(scratch, { recursive: true, force: true });

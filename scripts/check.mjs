@@ -1,7 +1,6 @@
 /**
- * `npm run check`: everything that can be said about the code without running
- * it. Writes nothing in the checkout; `npm run fix` repairs what a tool can
- * repair. All checks run, so that one failure does not hide the next.
+ * `npm run check` runs all static checks without modifying the checkout. A failed check does not stop the others. `npm
+ * run fix` applies the automatic fixes.
  */
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -15,14 +14,17 @@ const CHECKS = [
   { name: 'types', command: [tool('tsc'), '-p', 'tsconfig.build.json', '--noEmit'] },
   { name: 'console types', command: [tool('tsc'), '-p', 'web'] },
   {
-    name: "the console's API types are current",
+    name: 'console API types are up to date',
     command: [process.execPath, '--import', 'tsx', 'scripts/console-types.ts', '--check'],
     remedy: 'npm run docs',
   },
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
-  { name: 'pure folders compile without Node', command: [tool('tsc'), '-p', 'tsconfig.pure.json', '--noEmit'] },
   {
-    name: 'imports keep to the floors',
+    name: 'pure modules compile without Node.js types',
+    command: [tool('tsc'), '-p', 'tsconfig.pure.json', '--noEmit'],
+  },
+  {
+    name: 'imports follow the layer rules',
     command: [tool('depcruise'), '--config', '.dependency-cruiser.cjs', 'src', 'cli', 'test'],
   },
   { name: 'protocol lint', command: [tool('buf'), 'lint'] },
@@ -32,18 +34,18 @@ const CHECKS = [
     remedy: 'see docs/internals/compatibility-checks.md',
   },
   {
-    name: 'generated code is current',
+    name: 'generated code is up to date',
     command: [process.execPath, 'scripts/check-generated.mjs'],
     remedy: 'npm run generate',
   },
   {
-    name: 'CLI and configuration reference are current',
+    name: 'CLI and configuration references are up to date',
     command: [process.execPath, '--import', 'tsx', 'scripts/reference-docs.ts', '--check'],
     remedy: 'npm run docs',
   },
   { name: 'documentation links', command: [process.execPath, 'scripts/check-links.mjs'] },
   {
-    name: 'house rules',
+    name: 'code conventions',
     command: [
       process.execPath,
       'test/run.mjs',
@@ -83,7 +85,7 @@ function run([program, ...args]) {
     child.stdout.on('data', (chunk) => chunks.push(chunk));
     child.stderr.on('data', (chunk) => chunks.push(chunk));
     child.once('error', (error) =>
-      resolve({ code: 1, output: `${error.message}: is everything installed? npm run setup` }),
+      resolve({ code: 1, output: `${error.message}; run "npm run setup" to install dependencies` }),
     );
     child.once('close', (code) => resolve({ code, output: Buffer.concat(chunks).toString('utf8') }));
   });

@@ -1,14 +1,11 @@
 /**
- * Adds to package-lock.json the optional packages that npm left out of it.
+ * Usage: node scripts/complete-lockfile.mjs
  *
- * A package with a binary for each platform lists them all as optional
- * dependencies. Where the registry could not serve one of them when the
- * lockfile was written, npm leaves it out without a word, and `npm ci` then
- * refuses the lockfile, on every platform. Their versions are exact in the
- * package that lists them; platform and processor stand in their names. What
- * was never fetched has no checksum here.
+ * Adds the optional packages that npm omitted from package-lock.json. Run it after changing a dependency.
  *
- *   node scripts/complete-lockfile.mjs    after every change of a dependency
+ * Packages list their platform binaries as optional dependencies. If the registry cannot serve one, npm silently omits
+ * it, and `npm ci` then rejects the lockfile on every platform. This script takes the exact version from the parent
+ * package, and the OS and CPU from the name. The added entries have no checksum.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -45,7 +42,7 @@ function complete(packages) {
 function describe(name, version, parent) {
   const platform = PLATFORM.exec(name)?.groups;
   if (platform === undefined)
-    throw new Error(`${name} names no platform: is the registry reachable? npm install writes its entry`);
+    throw new Error(`cannot infer the platform of ${name}; check registry access and run "npm install"`);
   return {
     version,
     cpu: [PROCESSORS[platform.cpu] ?? platform.cpu],

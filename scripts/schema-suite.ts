@@ -29,7 +29,7 @@ function outcomesOf({ description, schema, tests }: Group, uri: string): string[
     );
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error;
-    return tests.map(() => `refused: ${error.message.replace(/^at ".*?": (?:".*?"(?:….*?\))? )?/, '')}`);
+    return tests.map(() => `rejected: ${error.message.replace(/^at ".*?": (?:".*?"(?:….*?\))? )?/, '')}`);
   }
 }
 

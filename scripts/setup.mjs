@@ -1,10 +1,8 @@
 /**
- * Makes a checkout ready to run: installs what the lockfile says where that is
- * not what is installed, builds where the sources are not what was built, and
- * leaves the command line executable. Uses nothing but Node, says nothing when
- * there is nothing to do, and may be started twice at once.
+ * Prepares a checkout: installs packages if they differ from the lockfile, builds if the sources changed, and makes the
+ * CLI executable. Requires only Node.js, prints nothing if everything is up to date, and is safe to run concurrently.
  *
- * Progress goes to stderr: `npm pack` and scripts read stdout.
+ * Progress goes to stderr because `npm pack` and scripts read stdout.
  */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -43,7 +41,7 @@ export async function setup(root = ROOT, { packagesOnly = false } = {}) {
 function checkNodeVersion() {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   if (major > 20 || (major === 20 && minor >= 19)) return;
-  throw new Error(`Flotilla needs Node 20.19 or later; this is ${process.versions.node}`);
+  throw new Error(`Flotilla requires Node.js 20.19 or later; found ${process.versions.node}`);
 }
 
 function say(message) {

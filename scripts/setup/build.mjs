@@ -56,7 +56,7 @@ export async function build(root, children) {
       children,
     },
   );
-  if (code !== 0) throw new Error('the build failed; the compiler says why above');
+  if (code !== 0) throw new Error('the build failed; see the compiler output above');
   await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
   shareClient(made);
   await bundleNode(root, made);

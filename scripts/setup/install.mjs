@@ -10,7 +10,7 @@ import { run } from './run.mjs';
  */
 export function installState(root) {
   const wanted = readJson(join(root, 'package-lock.json'));
-  if (wanted === undefined) throw new Error('package-lock.json is missing or damaged: restore it with git');
+  if (wanted === undefined) throw new Error('package-lock.json is missing or invalid; restore it with git');
   const installed = readJson(join(root, 'node_modules', '.package-lock.json'));
   if (installed === undefined) return 'none are installed';
   const settled = readStamp(root) === stampFor(root);
@@ -23,11 +23,11 @@ export function installState(root) {
       return `${nameOf(path)} is missing`;
     }
     if (present.version !== entry.version || present.integrity !== entry.integrity) {
-      return `${nameOf(path)} ${present.version} is not ${entry.version}`;
+      return `${nameOf(path)} is at ${present.version}, expected ${entry.version}`;
     }
   }
   const extra = Object.keys(installed.packages).find((path) => wanted.packages[path] === undefined);
-  return extra === undefined ? undefined : `${nameOf(extra)} is no longer wanted`;
+  return extra === undefined ? undefined : `${nameOf(extra)} is not in the lockfile`;
 }
 
 /**
@@ -44,8 +44,7 @@ export async function install(root, children) {
       children,
     },
   );
-  if (code !== 0)
-    throw new Error('npm ci failed; its messages stand above. Packages are fetched once: is the registry reachable?');
+  if (code !== 0) throw new Error('npm ci failed; see its output above and check that the registry is reachable');
   mkdirSync(join(root, '.setup'), { recursive: true });
   writeFileSync(stampPath(root), stampFor(root));
 }

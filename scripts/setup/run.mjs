@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 export async function run(command, args, { cwd, children }) {
   const child = spawn(command, args, { cwd, stdio: ['ignore', process.stderr, process.stderr] });
   const ended = new Promise((resolve, reject) => {
-    child.once('error', (error) => reject(new Error(`${command} can't be started: ${error.message}`)));
+    child.once('error', (error) => reject(new Error(`failed to start ${command}: ${error.message}`)));
     child.once('close', (code, signal) => resolve(code ?? `killed by ${signal}`));
   });
   children.add(child);
