@@ -69,6 +69,9 @@ interface Remains {
   readonly mayLackVoters: boolean;
 }
 
+/** Removing a quarantined replica takes a majority without it, so at least two voters remain. */
+const FEWEST_VOTERS_AFTER_QUARANTINE = 2;
+
 /** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
 export class Catalogue {
   /** Rejects with NOT_FOUND where the stream is not being restored any more. */
@@ -159,7 +162,7 @@ export class Catalogue {
     const counted = await this.votersOf(caller, stream);
     const { holders, replicas, mayLackVoters } = await this.deleteAtLeader(caller, { stream });
     // New replicas vote only when they have caught up: until then a single old one may be a majority.
-    const voters = mayLackVoters ? Math.min(replicas, counted ?? 1) : replicas;
+    const voters = Math.min(replicas, counted ?? (mayLackVoters ? 1 : FEWEST_VOTERS_AFTER_QUARANTINE));
     const left = new Set(holders);
     const over = new AbortController();
     const late = setTimeout(() => over.abort(), LIMITS.streamDeletionMs);
@@ -178,10 +181,12 @@ export class Catalogue {
     );
   }
 
-  /** How many replicas vote, as a majority of them confirms; undefined where none does, or the catalogue tells. */
+  /** The confirmed number of voters; undefined without a majority, or if the catalogue implies the majority's size. */
   async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
     const placement = this.cluster.streamNamed(stream)?.placement;
-    if (placement === undefined || !hasNewReplicas(placement, this.cluster.state)) return undefined;
+    if (placement === undefined) return undefined;
+    const mayMajorityShrink = placement.replicas.length >= 2 * FEWEST_VOTERS_AFTER_QUARANTINE;
+    if (!mayMajorityShrink && !hasNewReplicas(placement, this.cluster.state)) return undefined;
     try {
       return await this.countVoters(caller, { stream }, AbortSignal.timeout(LIMITS.readIndexTimeoutMs));
     } catch (error) {
