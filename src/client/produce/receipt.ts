@@ -71,6 +71,16 @@ export class Receipt {
     return this.first;
   }
 
+  /** Adds `id`, `firstId` and `lastId` to the output of `JSON.stringify`, which skips getters. */
+  toJSON(): Record<string, unknown> {
+    return { id: this.id, firstId: this.firstId, lastId: this.lastId, ...(this as object) };
+  }
+
+  /** Makes `console.log(receipt)` show the ids. */
+  [Symbol.for('nodejs.util.inspect.custom')](): Record<string, unknown> {
+    return this.toJSON();
+  }
+
   private idAt(position: number): string {
     return formatEventId({ counter: counter(this.first.counter + position), actor: this.first.actor });
   }

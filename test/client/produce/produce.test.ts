@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
@@ -16,6 +17,15 @@ test('produce resolves with a receipt of the id, the entry and the incarnation',
   assert.equal(receipt.firstId, receipt.lastId);
   assert.deepEqual([receipt.count, receipt.term, receipt.logIndex, receipt.incarnation], [1, 1, 1, log.incarnation]);
   assert.deepEqual(log.texts(), ['I made some eggs']);
+});
+
+test('a serialized or logged receipt shows its ids', async () => {
+  const { nodes } = await cluster(1);
+  const receipt = await clientOf(nodes).append([{ namespace: '/a' }, { namespace: '/b' }]);
+  const { id, firstId, lastId, count, first } = JSON.parse(JSON.stringify(receipt));
+  assert.deepEqual([id, firstId, lastId], ['0000000000000000000100001', id, '0000000000000000000200001']);
+  assert.deepEqual([count, first], [2, { counter: 1, actor: 1 }]);
+  assert.match(inspect(receipt), /lastId: '0000000000000000000200001'/);
 });
 
 test('calls of one turn travel in one batch, and each gets its own ids', async () => {
