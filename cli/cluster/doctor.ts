@@ -35,7 +35,9 @@ async function findingsOf(settings: Settings, stalledAfterMs: number | undefined
     return await withReader(settings, (client) => client.diagnose({ stalledAfterMs }), { timeoutMs: TIMEOUT_MS });
   } catch (error) {
     if (!(error instanceof FlotillaError) || !['UNREACHABLE', 'NOT_READY'].includes(error.code)) throw error;
-    return [{ check: 'node', severity: 'failure', evidence: error.message, command: 'systemctl status flotilla' }];
+    const { isConnectionMismatch } = await import('../../src/rpc/index.js');
+    const command = isConnectionMismatch(error.message) ? 'flotilla doctor --help' : 'systemctl status flotilla';
+    return [{ check: 'node', severity: 'failure', evidence: error.message, command }];
   }
 }
 

@@ -12,4 +12,11 @@ export {
   type StreamListener,
   takeStreamListener,
 } from './server.js';
-export { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './status-texts.js';
+export {
+  isAmbiguous,
+  isConnectionMismatch,
+  isEncodingFailure,
+  mayHaveBeenSent,
+  plainWords,
+  whyUnconnected,
+} from './status-texts.js';

@@ -43,6 +43,11 @@ export function whyUnconnected(details: string): string {
   return hint === undefined ? reason : `the server ${hint}: ${reason}`;
 }
 
+/** Whether an error message reports a server that is running, but expects another protocol or other TLS settings. */
+export function isConnectionMismatch(message: string): boolean {
+  return CONNECTION_HINTS.some(([, hint]) => message.includes(hint));
+}
+
 const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^Protocol error/, "does not speak gRPC (this may be a node's HTTP port)"],
   [/wrong version number/, 'does not use TLS (the cluster may have no key)'],

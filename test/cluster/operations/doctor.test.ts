@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
 import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
 import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { QUICK_COMMAND, ROOT } from '../../support/processes/command-process.js';
+import { flotilla, QUICK_COMMAND, ROOT } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
@@ -46,6 +46,11 @@ test(
 
     await context.test('a healthy cluster has no findings', async () => {
       await finds(client, []);
+    });
+
+    await context.test('a wrong port is not blamed on the service', async () => {
+      const { stdout } = await flotilla(['doctor', '-H', `127.0.0.1:${one.port + 1000}`]);
+      assert.match(stdout, /HTTP port.*\n {2}next: flotilla doctor --help/);
     });
 
     await context.test('a link that is down in one direction', async () => {
@@ -95,7 +100,7 @@ test(
     await context.test('no node at all', async () => {
       const { code, stdout } = await cluster.command(two, ['doctor']);
       assert.equal(code, 1);
-      assert.match(stdout, /FAILURE node\n.*no node can be reached/);
+      assert.match(stdout, /FAILURE node\n.*no node can be reached.*\n {2}next: systemctl status/);
     });
   }),
 );
