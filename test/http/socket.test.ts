@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
-import { promisify } from 'node:util';
 import { type ClientOptions, WebSocket } from 'ws';
 import { actorId, counter, FlotillaError, unrestricted } from '../../src/base/index.js';
 import type { Event } from '../../src/event/index.js';
@@ -207,15 +205,5 @@ describe('websocket', () => {
         socket.resetAndDestroy();
       }
     await until('all calls have ended', () => apis.answered.length >= 100);
-  });
-
-  it('a request that asks for HTTP/2 as well is answered as it stands', async () => {
-    const append: EventUseCases['append'] = async (_, { content }) => {
-      assert.equal(content.kind === 'events' && content.events[0]?.namespace, '/a');
-      return RECEIPT;
-    };
-    const url = `http://${await apis.serve({ events: { append } })}/v1/streams/s/events`;
-    const { stdout } = await promisify(execFile)('curl', ['-sS', '--http2', url, url, '--json', '{"namespace":"/a"}']);
-    assert.equal(stdout.match(/"count":1/g)?.length, 2);
   });
 });

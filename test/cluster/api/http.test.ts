@@ -72,6 +72,16 @@ test(
 );
 
 test(
+  'requests that offer an upgrade to HTTP/2 are served over HTTP/1.1',
+  withReadyCluster({ nodes: 1 }, async (cluster) => {
+    const url = eventsOf(cluster.node(1));
+    const { stdout } = await promisify(execFile)('curl', ['-sS', '--http2', url, url, '--json', '{"namespace":"/a"}']);
+    assert.equal(stdout.match(/"count":1/g)?.length, 2);
+    assert.equal((await cluster.client().get('0000000000000000000200001')).namespace, '/a');
+  }),
+);
+
+test(
   'large batches and pages do not hold the event loop',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const node = cluster.node(1);
