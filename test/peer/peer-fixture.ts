@@ -49,7 +49,7 @@ export function recordingLogger(level: keyof Logger): { readonly logger: Logger;
 export async function until(condition: () => boolean, what: string, timeoutMs = 5000): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!condition()) {
-    assert.ok(performance.now() < deadline, `waited ${timeoutMs} ms in vain until ${what}`);
+    assert.ok(performance.now() < deadline, `timed out after ${timeoutMs} ms waiting until ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
 }

@@ -30,7 +30,7 @@ export async function until<T>(
     const found = await condition();
     if (found !== false && found !== undefined) return found as Exclude<T, false | undefined>;
     const waitedMs = performance.now() - startMs;
-    if (waitedMs > timeoutMs) assert.fail(`waited ${timeoutMs} ms in vain until ${what}\n${state()}`);
+    if (waitedMs > timeoutMs) assert.fail(`timed out after ${timeoutMs} ms waiting until ${what}\n${state()}`);
     await sleep(everyMs ?? Math.min(POLL_MS + waitedMs / 15, POLL_MS_MAX));
   }
 }
