@@ -74,7 +74,7 @@ Before you continue:
   assign the same ids to different events.
 - Entries above the commit index may never have been acknowledged. Recovery keeps
   them and treats them as committed.
-- Saved consumer positions are rejected (FAILED_PRECONDITION). Consumers must choose
+- Saved consumer positions are rejected (POSITION_MISMATCH). Consumers must choose
   a new position, because later events may differ from those they have read.
 
 Nothing was changed. To continue, run:

@@ -38,7 +38,7 @@ function textOf({ path, actor, identity, groups, bytes }: InspectedNode): string
 }
 
 function clusterText(clusterId: string | undefined): string {
-  return clusterId === undefined ? 'in no cluster yet' : `cluster ${clusterId}`;
+  return clusterId === undefined ? 'not yet in a cluster' : `cluster ${clusterId}`;
 }
 
 function groupText(inspected: InspectedGroup): string {

@@ -7,7 +7,7 @@ export class BoundedQueue<T> {
   private head = 0;
 
   constructor(capacity: number) {
-    assert(capacity > 0, 'a queue holds at least one item');
+    assert(capacity > 0, 'queue capacity must be positive');
     this.capacity = capacity;
   }
 

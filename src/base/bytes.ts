@@ -121,7 +121,7 @@ export class ByteSink {
       this.end = end + 1;
       return;
     }
-    assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'no whole number of up to 53 bits');
+    assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'value is outside the range of unsigned safe integers');
     // Two integers, because V8 takes ten times as long over one of 53 bits.
     let low = value >>> 0;
     let high = (value - low) / 2 ** 32;
@@ -202,14 +202,14 @@ export class ByteSource {
 
   /** Returns the position of the skipped bytes. */
   skip(length: number): number {
-    assert(this.at + length <= this.bytes.byteLength, 'what was written ends before what is read');
+    assert(this.at + length <= this.bytes.byteLength, 'read past the end of the buffer');
     this.at += length;
     return this.at - length;
   }
 
   private byte(): number {
     const byte = this.bytes[this.at++];
-    assert(byte !== undefined, 'what was written ends before what is read');
+    assert(byte !== undefined, 'read past the end of the buffer');
     return byte;
   }
 }

@@ -37,7 +37,7 @@ export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Pro
   const decode = async (large: LargeRequest): Promise<AnyBatchRequest> => {
     const { request, taken, refusal } = await run({ request: large, limits });
     const error = refusal && new FlotillaError(refusal.code, refusal.message);
-    if (request === undefined) throw present(error, 'a result without a request has a refusal');
+    if (request === undefined) throw present(error, 'decoding returned neither a request nor an error');
     return { taken: error ?? taken, ...request };
   };
   return { takes: carriesBatch, refused: refusedBatch, decode };

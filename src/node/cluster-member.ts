@@ -133,7 +133,7 @@ export class ClusterMember {
 
   /** The stream `default`, which every member has. */
   get stream(): Stream {
-    return present(this.replication.streams.get(DEFAULT_GROUP), 'the stream default is stored here');
+    return present(this.replication.streams.get(DEFAULT_GROUP), 'this node has no default stream');
   }
 
   /** The node was migrated from release a8c31cb, and group 0 has yet to elect its first leader. */

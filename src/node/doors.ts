@@ -119,7 +119,7 @@ export class Doors {
   /** Live views of the node's budgets. */
   budgets(): Record<BudgetName, BudgetUse> {
     return {
-      databases: present(nodeDisk.budget, "the host's disk has a budget").databases,
+      databases: present(nodeDisk.budget, 'the host disk has no budget').databases,
       peer_connections: this.server.shares.peer,
       grpc_connections: this.server.shares.client,
       append_bytes: this.service.intake.window,

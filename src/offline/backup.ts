@@ -218,7 +218,7 @@ export class BackupWriter {
       return writer;
     }
     if (checkpoint === undefined)
-      throw new FlotillaError('INTERNAL', 'a new backup needs what its first record builds on');
+      throw new FlotillaError('INTERNAL', 'cannot start a new backup without an initial checkpoint');
     await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
     const { before, state } = decodeCheckpoint(checkpoint);
     const needsVersion4 = isLegacyState(state) || stateNeedsVersion4(StreamMachine.decode(state));

@@ -124,7 +124,8 @@ async function verifyNodeFiles(
   if (identity !== undefined && identity.actor !== actor)
     damages.push({ file, what: `it belongs to actor ${identity.actor}`, remedy: 'replace' });
   const plan = await readPlan(nodeDisk, path).catch(note(join(path, 'recovery'), 'replace'));
-  if (plan !== undefined) notes.push('a recovery of this node was interrupted: run flotilla cluster recover again');
+  if (plan !== undefined)
+    notes.push('a recovery or repair was interrupted: run "flotilla cluster recover" or "flotilla repair" again');
   const groupsPath = groupsPathOf(path);
   for (const name of await nodeDisk.list(groupsPath).catch(() => []))
     await new Tombstones(nodeDisk, groupsPath).load([name]).catch(note(join(groupsPath, name), 'replace'));

@@ -182,7 +182,7 @@ export async function firstOf<Request>(stream: DuplexStream<Request, unknown>): 
     };
     stream
       .receive(onRequest)
-      .then(() => reject(foreign('the caller has ended the call before it proved its identity')), reject);
+      .then(() => reject(foreign('the caller ended the call before proving its identity')), reject);
   });
 }
 

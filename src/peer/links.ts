@@ -75,7 +75,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   start(): void {
-    assert(this.state === 'made', 'links are started once');
+    assert(this.state === 'made', 'peer links can only be started once');
     this.state = 'started';
     this.server.open();
     this.redial();

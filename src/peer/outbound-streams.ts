@@ -108,7 +108,7 @@ export class OutboundStreams {
 
   /** Rejects with TOO_MANY_REQUESTS, and nothing is sent, where too much waits for the leader already. */
   forward(group: GroupId, { body: packed, stamp = NO_PRODUCER, conditions = [] }: SubmittedBatch): Promise<Proposed> {
-    const forwarding = present(this.forwarding, 'batches are forwarded over the bulk connection');
+    const forwarding = present(this.forwarding, 'forwarding batches requires the bulk connection');
     const bytes = packed.body.byteLength;
     const { size } = this.forwards;
     const isFull = size > 0 && this.forwardedBytes + bytes > LIMITS.pendingProposalBytes;

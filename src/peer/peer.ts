@@ -118,7 +118,7 @@ export class PeerConnection {
     clearTimeout(this.timer);
     const addresses = this.options.addresses();
     const position = this.failures % addresses.length;
-    const address = present(addresses[position], 'a peer has an address');
+    const address = present(addresses[position], 'the peer has no address');
     const streams = new OutboundStreams(address, this.options.hello(), {
       ...this.options,
       onLetIn: () => this.stands(attempt),

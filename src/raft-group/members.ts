@@ -221,7 +221,7 @@ export class Members {
 
 /** Only tests of consensus alone leave out the nodes. */
 export function membershipOf(configuration: Configuration): Membership {
-  assert(isMembership(configuration), 'the log of a group names the node of each member');
+  assert(isMembership(configuration), 'the Raft configuration has no member identities');
   return configuration;
 }
 

@@ -71,7 +71,7 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
 
   /** `history` is ascending by index; its first one stands at or below the log's begin and is never truncated. */
   constructor(history: readonly Indexed[]) {
-    assert(history.length > 0, 'something is in force from the start');
+    assert(history.length > 0, 'the history must have an initial entry');
     this.history = [...history];
   }
 
@@ -81,12 +81,12 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
   }
 
   get latest(): Indexed {
-    return present(this.history.at(-1), 'the first one is never truncated');
+    return present(this.history.at(-1), 'the history is empty');
   }
 
   /** What was in force as of an index that is not below the first one's. */
   asOf(index: LogIndex): Indexed {
-    return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'there is always one');
+    return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'the history is empty');
   }
 
   /** What was in force as of an index, and all that came after it. */
@@ -95,7 +95,7 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
   }
 
   append(next: Indexed): void {
-    assert(next.index > this.latest.index, 'what the log puts in force comes in index order');
+    assert(next.index > this.latest.index, 'history entries must be added in index order');
     this.history.push(next);
   }
 
@@ -168,7 +168,7 @@ export function seated(
     [...before.members, ...introduced].map((seat) => [seat.actor, replicaSeat(seat, seat.replica)]),
   );
   const members = ascending(membersOf(configuration)).map((actor) =>
-    present(known.get(actor), `nobody has said which node actor ${actor} is`),
+    present(known.get(actor), `the node identity of actor ${actor} is unknown`),
   );
   return { ...configuration, members };
 }

@@ -337,7 +337,7 @@ export class RaftCore {
     const { commitIndex, durability, log, configurations } = this.server;
     assert(
       index <= commitIndex && index <= durability.durableIndex,
-      `entry ${index} is not settled and can't be cut off`,
+      `cannot compact entry ${index} before it is committed and durable`,
     );
     log.cutThrough(index);
     configurations.cutThrough(index);
@@ -393,7 +393,7 @@ export class RaftCore {
   }
 
   private observe(nowMs: number): void {
-    assert(nowMs >= this.server.nowMs, 'the clock is monotonic');
+    assert(nowMs >= this.server.nowMs, 'the monotonic clock went backwards');
     this.server.nowMs = nowMs;
   }
 }

@@ -101,7 +101,7 @@ export class Durability {
   }
 
   stepCompleted(step: PersistStep): void {
-    assert(step === this.stepUnderWay, 'writes complete in the order in which they were handed out');
+    assert(step === this.stepUnderWay, 'writes completed out of order');
     this.stepUnderWay = undefined;
     this.durableVersion = this.handedOutVersion;
     // A snapshot decided meanwhile replaces all of it.

@@ -32,7 +32,7 @@ export function startElection(server: ServerState, leadershipTransfer: boolean):
 export function hardStatePersisted(server: ServerState): void {
   server.restartElectionTimer();
   if (server.role.name !== 'candidate') return;
-  assert(server.vote === server.self, 'a candidate votes for itself');
+  assert(server.vote === server.self, 'a candidate must vote for itself');
   countVote(server, server.role.votes, server.self, true);
 }
 

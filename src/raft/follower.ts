@@ -85,12 +85,12 @@ export function handleSnapshotChunk(server: ServerState, from: ActorId, message:
  * history, gives way to it. Call in the turn in which its last piece was taken in.
  */
 export function installSnapshot(server: ServerState, begin: TermStart, inForce: IndexedConfiguration): void {
-  assert(server.role.name === 'follower', 'only a follower takes a snapshot');
+  assert(server.role.name === 'follower', 'only a follower can install a snapshot');
   assert(
     begin.index > server.commitIndex,
-    `what is committed here (${server.commitIndex}) is never replaced by a snapshot of ${begin.index}`,
+    `snapshot index ${begin.index} must be above commit index ${server.commitIndex}`,
   );
-  assert(inForce.index <= begin.index, 'the configuration of a snapshot was set in what it stands for');
+  assert(inForce.index <= begin.index, 'the configuration index is above the snapshot index');
   server.durability.replacedBy(begin.index, server.commitIndex);
   server.log.replaceWith(begin);
   server.configurations.replaceWith(inForce);

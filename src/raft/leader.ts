@@ -87,7 +87,10 @@ function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
 }
 
 /** Why the members can't be changed now; undefined where they can. */
-export type ChangeRefusal = 'handing over' | 'nothing committed yet' | 'another change is under way';
+export type ChangeRefusal =
+  | 'leadership transfer in progress'
+  | 'no entry committed in this term yet'
+  | 'another change is in progress';
 
 /**
  * A change begins where the one before it is committed, and only a leader that
@@ -95,10 +98,10 @@ export type ChangeRefusal = 'handing over' | 'nothing committed yet' | 'another 
  * correction of it, "bug in single-server membership changes", raft-dev 2015).
  */
 export function refusalOfChange(server: ServerState, role: LeaderRole): ChangeRefusal | undefined {
-  if (role.transfer !== undefined) return 'handing over';
-  if (server.commitIndex < role.noopIndex) return 'nothing committed yet';
+  if (role.transfer !== undefined) return 'leadership transfer in progress';
+  if (server.commitIndex < role.noopIndex) return 'no entry committed in this term yet';
   const { index, configuration } = server.configurations.latest;
-  return index > server.commitIndex || isJoint(configuration) ? 'another change is under way' : undefined;
+  return index > server.commitIndex || isJoint(configuration) ? 'another change is in progress' : undefined;
 }
 
 /** Puts a configuration in force from now on, committed or not (section 4.1). */

@@ -33,13 +33,13 @@ export class LogShape {
     this.last = lastIndex;
     for (const [position, start] of this.starts.entries()) {
       const before = this.starts[position - 1];
-      assert(before === undefined || (start.index > before.index && start.term >= before.term), 'term starts ascend');
+      assert(before === undefined || (start.index > before.index && start.term >= before.term), 'terms out of order');
     }
-    assert(lastIndex >= this.lastStart.index, 'every term that starts in the log has an entry');
+    assert(lastIndex >= this.lastStart.index, 'the last term starts after the end of the log');
   }
 
   get beginIndex(): LogIndex {
-    return present(this.starts[0], 'the begin is never removed').index;
+    return present(this.starts[0], 'the start of the log is missing').index;
   }
 
   get lastIndex(): LogIndex {
@@ -69,7 +69,7 @@ export class LogShape {
 
   append(index: LogIndex, termOfEntry: Term): void {
     assert(index === this.last + 1, `entry ${index} does not follow ${this.last}`);
-    assert(termOfEntry >= this.lastTerm, 'terms never decrease along the log');
+    assert(termOfEntry >= this.lastTerm, 'terms in the log must not decrease');
     if (termOfEntry > this.lastTerm) this.starts.push({ index, term: termOfEntry });
     this.last = index;
   }
@@ -112,6 +112,6 @@ export class LogShape {
   }
 
   private get lastStart(): TermStart {
-    return present(this.starts.at(-1), 'the begin is never removed');
+    return present(this.starts.at(-1), 'the start of the log is missing');
   }
 }

@@ -73,7 +73,7 @@ export class Progress {
       this.probeSentAtMs = nowMs;
       return;
     }
-    assert(lastIndex >= this.nextIndex, 'what is sent in a pipeline lies ahead');
+    assert(lastIndex >= this.nextIndex, 'a pipelined append must not end before nextIndex');
     if (this.inFlight.length === 0) this.unansweredSinceMs = nowMs;
     this.inFlight.push({ lastIndex, bytes });
     this.inFlightBytes += bytes;

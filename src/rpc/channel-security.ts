@@ -49,7 +49,7 @@ export interface ChannelParts {
 const PARTS = new WeakMap<ChannelSecurity, ChannelParts>();
 
 export function channelPartsOf(security: ChannelSecurity): ChannelParts {
-  return present(PARTS.get(security), 'it was made here');
+  return present(PARTS.get(security), 'unrecognized channel security object');
 }
 
 function withParts(security: ChannelSecurity, parts: ChannelParts): ChannelSecurity {

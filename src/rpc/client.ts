@@ -110,7 +110,7 @@ export class RpcClient<Service extends RpcService> {
           this.callEnded();
           if (foreign !== undefined) reject(foreign);
           else if (error !== null) reject(callError(error, { address, token }));
-          else resolve(present(response, 'a call without an error has a response'));
+          else resolve(present(response, 'the call returned neither a response nor an error'));
         },
       );
       surface.on('metadata', (headers) => {

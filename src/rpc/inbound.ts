@@ -246,7 +246,7 @@ export class Inbound {
       refuseUnsupported(stream, path, method === undefined ? undefined : encoding);
       return;
     }
-    const connection = present(this.connections.get(session), 'a session is told before its streams');
+    const connection = present(this.connections.get(session), 'received a stream for an unknown HTTP/2 session');
     const credentials = { authorization: headers.authorization, hasClusterKey: connection.hasClusterKey };
     const peer = `${session.socket.remoteAddress}:${session.socket.remotePort}`;
     let caller: Caller = NOBODY;
@@ -320,7 +320,7 @@ export class Inbound {
     if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey) return NOBODY;
     const caller = this.metered({ address, ...this.security.authenticate(credentials) });
     if (admits !== 'nodes' || hasClusterKey || !isProtected) return caller;
-    throw new FlotillaError('PERMISSION_DENIED', 'only nodes with the key of this cluster may call this');
+    throw new FlotillaError('PERMISSION_DENIED', 'this method is restricted to nodes that have the cluster key');
   }
 
   /** So that later calls on a connection that stands for long have a recent time, too. */

@@ -214,7 +214,7 @@ export type AnyHandler = UnaryHandler<unknown, unknown> &
 export function answerWith(handler: unknown, method: RpcMethod, support: CallSupport): UntypedHandleCall {
   const { name, requestStream, responseStream } = method;
   assert(typeof handler === 'function', `${name} has no handler`);
-  assert(responseStream || !requestStream, `${name} streams only requests: no service of ours does`);
+  assert(responseStream || !requestStream, `${name}: client-streaming methods are not supported`);
   const answer = handler as AnyHandler;
   if (!responseStream) return unaryCall(answer, support);
   return requestStream ? duplexCall(answer, support) : serverStreamCall(answer, support);

@@ -141,7 +141,7 @@ export class RpcServer {
    * that fails.
    */
   async listen(host: string, port: number): Promise<number> {
-    assert(this.listener === undefined, 'a server listens once');
+    assert(this.listener === undefined, 'the server is already listening');
     addReflection(this.server, protocol().descriptorSet);
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
     for (const http2Server of http2ServersOf(this.server))
@@ -284,7 +284,7 @@ class Listener {
     // A failed accept affects only that connection, but an unhandled error would end the process.
     server.on('error', () => undefined);
     this.servers.push(server);
-    const bound = present(server.address(), 'a listening socket has an address');
+    const bound = present(server.address(), 'the listening socket has no address');
     return typeof bound === 'string' ? port : bound.port;
   }
 

@@ -78,7 +78,7 @@ async function addIndexed(
 async function addRead(descent: Descent, { from, to }: Span, log: CommittedLog, turns: Turns): Promise<number> {
   const records = await log.read(logIndex(from), logIndex(to), LIMITS.readChunkBytes);
   await inTurns(turns, addingChildren(descent, records));
-  return present(records.at(-1), 'a read returns at least one record').index;
+  return present(records.at(-1), 'a log read returned no records').index;
 }
 
 /** So many events are looked at without an interruption. */

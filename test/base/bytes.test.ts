@@ -30,7 +30,7 @@ test('what was written is read again, in as few bytes as it takes', () => {
 test('reading on behind the end, and what is no whole number, are broken invariants', () => {
   const sink = new ByteSink();
   sink.varint(300);
-  assert.throws(() => new ByteSource(sink.bytes.subarray(0, 1)).varint(), /ends before/);
-  assert.throws(() => new ByteSource(sink.bytes).uint32(), /ends before/);
-  assert.throws(() => sink.varint(-1), /no whole number/);
+  assert.throws(() => new ByteSource(sink.bytes.subarray(0, 1)).varint(), /past the end/);
+  assert.throws(() => new ByteSource(sink.bytes).uint32(), /past the end/);
+  assert.throws(() => sink.varint(-1), /outside the range/);
 });

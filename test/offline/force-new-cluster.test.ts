@@ -152,7 +152,7 @@ async function stateOf(t: TestContext, dir: string): Promise<'old' | 'begun' | '
     await node.close();
     return clusterId === CLUSTER ? 'old' : 'done';
   } catch (error) {
-    assert.match(String(error), /was interrupted: run the same flotilla cluster recover again/);
+    assert.match(String(error), /was interrupted: run the same "flotilla cluster recover" or "flotilla repair"/);
     return 'begun';
   }
 }

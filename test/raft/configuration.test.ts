@@ -44,5 +44,5 @@ test('the first configuration is never truncated', () => {
 test('configurations are appended in order, and there is always one', () => {
   const history = new IndexedHistory([{ index: logIndex(3), configuration: configuration([1]) }]);
   assert.throws(() => history.append({ index: logIndex(3), configuration: configuration([1]) }), /index order/);
-  assert.throws(() => new IndexedHistory([]), /from the start/);
+  assert.throws(() => new IndexedHistory([]), /initial entry/);
 });

@@ -122,7 +122,7 @@ test('append refuses gaps, and terms that go back', () => {
   const broken = (index: LogIndex, entryTerm: number) => (): void => shape.append(index, term(entryTerm));
   assert.throws(broken(logIndex(4), 3), /does not follow/);
   assert.throws(broken(logIndex(2), 3), /does not follow/);
-  assert.throws(broken(logIndex(3), 2), /terms never decrease/);
+  assert.throws(broken(logIndex(3), 2), /must not decrease/);
   assert.throws(() => shape.truncateAfter(logIndex(3)), /can't truncate/);
 });
 
@@ -131,6 +131,9 @@ test('the constructor refuses starts that do not ascend', () => {
     { index: logIndex(5), term: term(2) },
     { index: logIndex(4), term: term(3) },
   ];
-  assert.throws(() => new LogShape(EMPTY, starts, logIndex(9)), /ascend/);
-  assert.throws(() => new LogShape(EMPTY, [{ index: logIndex(5), term: term(2) }], logIndex(4)), /has an entry/);
+  assert.throws(() => new LogShape(EMPTY, starts, logIndex(9)), /out of order/);
+  assert.throws(
+    () => new LogShape(EMPTY, [{ index: logIndex(5), term: term(2) }], logIndex(4)),
+    /after the end of the log/,
+  );
 });

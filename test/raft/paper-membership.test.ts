@@ -55,12 +55,12 @@ test('§4.1 there is one change at a time, and none before the leader has commit
   const cluster = new Cluster([1, 2, 3], { spares: [4, 5] });
   cluster.win(1);
   const change = (): unknown => cluster.node(1).core.changeMembers([{ actor: actorId(4), to: 'voter' }], cluster.nowMs);
-  assert.equal(change(), 'nothing committed yet');
+  assert.equal(change(), 'no entry committed in this term yet');
   cluster.settle();
   assert.notEqual(cluster.change(1, ['voter', 4]), undefined);
   assert.equal(
     cluster.node(1).core.changeMembers([{ actor: actorId(5), to: 'voter' }], cluster.nowMs),
-    'another change is under way',
+    'another change is in progress',
   );
   cluster.settle();
   assert.deepEqual(cluster.node(1).core.configuration, { voters: [1, 2, 3, 4], outgoing: [], learners: [] });
@@ -69,7 +69,10 @@ test('§4.1 there is one change at a time, and none before the leader has commit
     'not the leader',
   );
   cluster.transfer(1, 2);
-  assert.equal(cluster.node(1).core.changeMembers([{ actor: actorId(5), to: 'voter' }], cluster.nowMs), 'handing over');
+  assert.equal(
+    cluster.node(1).core.changeMembers([{ actor: actorId(5), to: 'voter' }], cluster.nowMs),
+    'leadership transfer in progress',
+  );
 });
 
 test('§4.1 the new configuration is in force as soon as it is in the log', () => {

@@ -38,7 +38,7 @@ function legacyContent(content: proto.ReadResponse['content']): proto.ReadRespon
 function legacyBatch(bytes: Uint8Array): Uint8Array {
   const stored = bytes.subarray(BATCH_HEADER_BYTES);
   if (!hasSchedules(stored) && !isCompressed(stored)) return bytes;
-  const { header } = present(readBatch(bytes, 0), 'a read sends whole batches');
+  const { header } = present(readBatch(bytes, 0), 'a read returned an incomplete batch');
   const plain = decompressBody({ body: stored, count: header.count, checksum: header.bodyChecksum });
   const { body, checksum } = hasSchedules(stored) ? withoutSchedules(plain.body, header.count) : plain;
   const batch = Buffer.concat([bytes.subarray(0, BATCH_HEADER_BYTES), body]);

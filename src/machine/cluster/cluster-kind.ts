@@ -48,7 +48,7 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
       const entry = streamOf(state, command.content.group);
       if (entry === undefined) return new FlotillaError('NOT_FOUND', 'the stream is already deleted');
       return entry.placement === undefined
-        ? invalidArgument(`stream "${entry.name}" is a system stream and can't be deleted`)
+        ? invalidArgument(`stream "${entry.name}" is built in and cannot be deleted`)
         : undefined;
     }
     case 'stream-restored':

@@ -77,7 +77,7 @@ export class ClusterMachine implements StateMachine {
   }
 
   apply(record: CommittedRecord): void {
-    assert(record.index === this.index + 1, `record ${record.index} was to be applied after record ${this.index}`);
+    assert(record.index === this.index + 1, `cannot apply record ${record.index} after record ${this.index}`);
     this.current = changed(this.current, record);
     this.index = record.index;
   }

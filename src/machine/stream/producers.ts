@@ -340,7 +340,7 @@ export class ProducerTable implements KnownProducers {
 
   private stateOf(row: number): ProducerState {
     const name = this.names.get(row) ?? '';
-    const openedAs = name === '' ? 0 : present(this.named.get(name), 'a name has its producer').openedAs;
+    const openedAs = name === '' ? 0 : present(this.named.get(name), 'named producer not found').openedAs;
     const [id, epoch] = [this.cells.get(row, ID), this.cells.get(row, EPOCH)];
     return { id, name, epoch, openedAs, usedMs: this.cells.get(row, USED_MS), sequence: this.cells.get(row, SEQUENCE) };
   }

@@ -161,7 +161,7 @@ function decideBeforeFirst(
   tail: readonly TailBatch[],
   known: KnownProducers,
 ): Decision {
-  const last = present(tail.at(-1), 'it has batches in the tail');
+  const last = present(tail.at(-1), 'the producer has no batches in the log tail');
   if (tail[0]?.sequence === 1 && stamp.epoch === UNNAMED_EPOCH)
     return decideSequence(stamp, body, tail, undefined, known);
   return { kind: 'wait', index: last.index };

@@ -270,7 +270,7 @@ export class StreamMachine implements StateMachine {
 
   apply(record: CommittedRecord): void {
     const { state } = this;
-    assert(record.index === state.index + 1, `record ${record.index} was to be applied after record ${state.index}`);
+    assert(record.index === state.index + 1, `cannot apply record ${record.index} after record ${state.index}`);
     const producersMs = this.producersMsAfter(record.timeMs);
     this.applyContent(record, producersMs);
     state.index = record.index;

@@ -32,6 +32,6 @@ export type ServerConfig = Pick<ResolvedServerConfig, RequiredSetting> &
 export async function withDefaults(config: ServerConfig): Promise<ResolvedServerConfig> {
   // The watchdog kills the whole process, so an embedding program has to ask for it.
   const defaults = await resolveConfig({ flags: { 'watchdog-timeout': '0' }, env: {}, readFile: () => '' });
-  assert('config' in defaults, 'the default configuration is valid');
+  assert('config' in defaults, 'the default configuration is invalid');
   return { ...defaults.config, ...config };
 }

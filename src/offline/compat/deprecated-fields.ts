@@ -21,7 +21,7 @@ export function deprecatedRestoredFields(
   streams: readonly (DeprecatedRestoredFields & { readonly stream: string })[],
 ): DeprecatedRestoredFields {
   const restored = streams.find(({ stream }) => stream === DEFAULT_STREAM);
-  const { backup, incarnation, firstCounter, lastCounter } = present(restored, 'a cluster has the default stream');
+  const { backup, incarnation, firstCounter, lastCounter } = present(restored, 'the default stream is missing');
   return { backup, incarnation, firstCounter, lastCounter };
 }
 

@@ -50,7 +50,7 @@ export interface LostStream {
 
 /** Verifies the best replica of every stream without changing anything. */
 export async function takeInventory({ identity }: StoppedFolder, sources: Sources): Promise<Inventory> {
-  const home = present(sources.folders[0], "the node's own folder comes first");
+  const home = present(sources.folders[0], "the node's own folder is missing from the sources");
   const isRolledBack = ({ folder, view }: ReplicaCopy): boolean =>
     folder === home &&
     olderCopyOf(contentOf(view.hardState.newest)?.boot ?? Number.POSITIVE_INFINITY, identity.stampedBoot) !== undefined;

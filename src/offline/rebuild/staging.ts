@@ -82,7 +82,7 @@ async function buildReplicas(staging: StoppedFolder, inventory: Inventory, clust
     if (!inventory.isCatalogueInPlace) await buildCatalogue(storage, staging, inventory, cluster);
     for (const { entry } of inventory.streams.filter(({ isInPlace }) => !isInPlace)) {
       const { group } = entry;
-      const incarnation = present(cluster.incarnations.get(group), 'every stream has an incarnation');
+      const incarnation = present(cluster.incarnations.get(group), 'the stream has no incarnation');
       const membership = { voters: [], outgoing: [], learners: [], members: [] };
       await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
       const log = await logOf(inventory.sources, group, entry.incarnation);
@@ -118,7 +118,7 @@ async function buildCatalogue(
   cluster: NewCluster,
 ): Promise<void> {
   const group = CLUSTER_GROUP;
-  const incarnation = present(cluster.incarnations.get(group), 'group 0 has an incarnation');
+  const incarnation = present(cluster.incarnations.get(group), 'group 0 has no incarnation');
   const last = survey.log?.best.last ?? EMPTY_LOG_TAIL;
   const before = { ...EMPTY_LOG_TAIL, index: logIndex(last.index + 1), term: term(last.term + 1) };
   const state: ClusterState = {

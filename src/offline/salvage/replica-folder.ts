@@ -77,7 +77,7 @@ export async function withSources<Result>(
     if (paths.length === 0) moved.push(await requireReplicas(given));
     for (const path of paths) {
       if (await isForeign(path, clusterId))
-        throw invalidArgument(`from: ${path} belongs to another cluster than ${nodePath}`);
+        throw invalidArgument(`from: ${path} and ${nodePath} belong to different clusters`);
       await add(path);
     }
   }

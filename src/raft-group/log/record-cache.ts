@@ -129,7 +129,7 @@ export class RecordCache {
     let high: number = this.lastIndex;
     while (low <= high) {
       const middle = Math.floor((low + high) / 2);
-      if (holds(present(this.get(logIndex(middle)), 'the cache has no holes'))) high = middle - 1;
+      if (holds(present(this.get(logIndex(middle)), 'gap in the record cache'))) high = middle - 1;
       else low = middle + 1;
     }
     return low > this.lastIndex ? undefined : logIndex(low);

@@ -31,7 +31,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
   }
 
   push(proposal: Proposal<C>): void {
-    assert(this.waiting.push(proposal), 'no more wait than are open');
+    assert(this.waiting.push(proposal), 'the admission queue overflowed');
   }
 
   /** The first that is to have a place in the log. Those before it get their answer without one, or wait elsewhere. */
@@ -85,7 +85,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     }
     if (command.isUnconditional === true || core.role !== 'leader') return { kind: 'append' };
     const { noopIndex } = core;
-    assert(noopIndex !== undefined, 'a leader has appended its no-op');
+    assert(noopIndex !== undefined, 'the leader has not appended its no-op entry');
     // Before that it does not know all that is committed.
     if (state.appliedIndex < noopIndex) return { kind: 'wait', index: noopIndex };
     return this.admission.decide(command, state.machine);

@@ -304,6 +304,6 @@ function behind(error: FlotillaError): FlotillaError {
   if (error.retryable) return error;
   return new FlotillaError(
     'NOT_LEADER',
-    'an earlier batch of this stream has an unknown outcome; this one was not proposed: send it on a new stream',
+    'an earlier batch in this call has an unknown outcome; this one was not proposed: resend it in a new Produce call',
   );
 }

@@ -35,7 +35,7 @@ export class SharedTails {
    */
   turn(): Promise<void> {
     if (this.waiting.length === 0) setImmediate(() => this.admit());
-    return new Promise((resolve) => assert(this.waiting.push(resolve), 'each open read waits once'));
+    return new Promise((resolve) => assert(this.waiting.push(resolve), 'the queue of waiting reads overflowed'));
   }
 
   private admit(): void {

@@ -78,7 +78,7 @@ export class PassedOnProducer {
   /** Hands on what is answered. Resolves with the reason when the session is over, and every batch is answered. */
   async ended(): Promise<unknown> {
     const { relay, onAnswer } = this.options;
-    let reason: unknown = new FlotillaError('NOT_LEADER', 'the leader has ended the call: send it again');
+    let reason: unknown = new FlotillaError('NOT_LEADER', 'the leader ended the call; retry the request');
     try {
       await relay.receive((said) => {
         const answer = answerFromPlain(said as Answered);

@@ -131,7 +131,7 @@ export class NodeDirectory {
   async promise(members: readonly Member[]): Promise<void> {
     const { promised } = this.current;
     if (promised !== undefined) {
-      assert(sameMembers(promised, members), 'a promised set of founding members is never replaced by another');
+      assert(sameMembers(promised, members), 'the promised set of founding members must not change');
       return;
     }
     await this.change({ ...this.current, promised: members });
@@ -146,10 +146,10 @@ export class NodeDirectory {
     if (this.current.clusterId === clusterId) return;
     assert(
       this.current.clusterId === undefined,
-      `this node belongs to cluster ${this.current.clusterId} and was to join ${clusterId}`,
+      `cannot join cluster ${clusterId}: this node already belongs to cluster ${this.current.clusterId}`,
     );
     const groups = groupIdsAmong(await this.disk.list(this.groupsPath));
-    assert(groups.length > 0, 'the groups are made before the cluster is joined');
+    assert(groups.length > 0, 'Raft groups must be created before joining the cluster');
     const { predecessor: _, ...identity } = this.current;
     await this.change({ ...identity, clusterId, stampedBoot: identity.bootCounter });
   }
@@ -315,7 +315,7 @@ function notMeant(dataDir: string, actor: ActorId, others: readonly number[]): F
   return new FlotillaError(
     'INVALID_ARGUMENT',
     `${dataDir} holds the data of ${there} but not of actor ${actor}: start with --actor-id ` +
-      `${present(others[0], 'others are there')}, or with --peer-addr to form a cluster, or with another ` +
+      `${present(others[0], 'no other actor')}, or with --peer-addr to form a cluster, or with another ` +
       '--data-dir for a new one',
   );
 }

@@ -126,6 +126,7 @@ export async function requireNoPlan(disk: Disk, nodePath: string): Promise<void>
   if ((await readPlan(disk, nodePath)) === undefined) return;
   throw new FlotillaError(
     'INVALID_ARGUMENT',
-    `the recovery of ${nodePath} was interrupted: run the same flotilla cluster recover again, and then start the node`,
+    `the recovery or repair of ${nodePath} was interrupted: ` +
+      'run the same "flotilla cluster recover" or "flotilla repair" command again, then start the node',
   );
 }

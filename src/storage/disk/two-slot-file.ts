@@ -140,7 +140,7 @@ export class TwoSlotFile<Content> {
   }
 
   private get file(): DiskFile {
-    return present(this.opened, 'the file is open');
+    return present(this.opened, 'the file is not open');
   }
 
   private writeOther(): void {
@@ -167,7 +167,7 @@ export async function readSlots<Content>(disk: Disk, path: string): Promise<Slot
 
 function encodeSlot<Content>(sequence: number, content: Content): Buffer {
   const bytes = encodeChecked({ sequence, content });
-  assert(bytes.byteLength <= SECTOR_BYTES, 'a slot must fit into one sector, so that it is written whole');
+  assert(bytes.byteLength <= SECTOR_BYTES, 'a slot must fit in one sector to be written atomically');
   return bytes;
 }
 

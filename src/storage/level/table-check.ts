@@ -222,7 +222,7 @@ function isSound(content: Buffer, from: number, bytes: number): boolean {
 async function damagedBlocks(file: TableFile, blocks: readonly DataBlock[]): Promise<DataBlock[]> {
   const damaged: DataBlock[] = [];
   for (let first = 0, end = 0; first < blocks.length; first = end) {
-    const { offset } = present(blocks[first], 'it is below the length');
+    const { offset } = present(blocks[first], 'block index out of range');
     let length = 0;
     for (
       let next = blocks[end];

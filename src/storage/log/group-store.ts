@@ -205,7 +205,7 @@ export class GroupStore implements StreamLog {
     const { before, incarnation } = checkpoint;
     assert(
       before.index > this.committed,
-      `a snapshot of ${before.index} can't replace what is committed, up to ${this.committed}`,
+      `snapshot index ${before.index} must be above commit index ${this.committed}`,
     );
     assert(
       before.term <= this.hardState.current.term,
@@ -227,7 +227,7 @@ export class GroupStore implements StreamLog {
   }
 
   private async cut(through: LogIndex): Promise<void> {
-    assert(through <= this.committed, `record ${through} is not known to be committed and can't be given up`);
+    assert(through <= this.committed, `cannot delete record ${through}: it is not known to be committed`);
     const staged = await this.log.stageRewrite(through);
     this.begin = staged === undefined ? this.log.checkpoints.segmentStart(through) : through;
     await this.marker.writeBoth(this.markerAt(this.log.tail));
@@ -289,7 +289,7 @@ export class GroupStore implements StreamLog {
   private async lowerMarker(truncateAfter: LogIndex): Promise<LogTail> {
     assert(
       truncateAfter >= this.committed,
-      `record ${truncateAfter + 1} is committed (up to ${this.committed}) and was to be truncated`,
+      `cannot truncate: record ${truncateAfter + 1} is committed (commit index ${this.committed})`,
     );
     const tail = await this.log.tailAt(truncateAfter, { isInWrite: true });
     await this.marker.writeBoth(this.markerAt(tail));
@@ -297,7 +297,7 @@ export class GroupStore implements StreamLog {
   }
 
   private markerAt(place: LogPlace): Marker {
-    assert(!this.isHolding, 'the marker says nothing of records that are only in the journal');
+    assert(!this.isHolding, 'cannot write the marker while records are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
     return { commitIndex, beginIndex: this.begin, lastSequence: this.log.lastSequence, ...placeOf(place) };
   }

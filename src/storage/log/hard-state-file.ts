@@ -72,7 +72,7 @@ export class HardStateFile {
     assert(state.term >= termNow, `the term went back from ${termNow} to ${state.term}`);
     assert(
       state.term > termNow || vote === undefined,
-      `a second vote in term ${termNow}: ${vote} has it, and ${state.vote ?? 'none'} was to be written`,
+      `a second vote in term ${termNow}: cannot change the vote from ${vote} to ${state.vote ?? 'none'}`,
     );
     await this.slots.writeBoth({ boot: this.lastBoot, ...state, replica: this.replica });
   }

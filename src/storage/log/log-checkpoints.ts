@@ -126,7 +126,7 @@ export class LogCheckpoints {
       if (state !== undefined) break;
       unsound.unshift(place);
     }
-    state ??= await this.decodedAt(present(first, `the log begins before record ${index + 1}`));
+    state ??= await this.decodedAt(present(first, `no checkpoint before record ${index + 1}`));
     for (const place of unsound) {
       await this.replay(state, place.before.index);
       await this.write(place, state.encode());
@@ -145,7 +145,7 @@ export class LogCheckpoints {
     while (state.appliedIndex < through) {
       const next = logIndex(state.appliedIndex + 1);
       const records = await this.read(next, through, LIMITS.readChunkBytes);
-      present(records[0], `record ${next} is committed and stored`);
+      present(records[0], `committed record ${next} is missing from the log`);
       for (const record of records) state.apply(record);
     }
   }

@@ -68,7 +68,7 @@ export async function recoverLog(
   const { disk } = settings;
   const { marker } = known;
   const found = await findSegments(disk, segmentsPath, group, marker.beginIndex);
-  const oldest = present(found.segments[0], 'there is at least one segment');
+  const oldest = present(found.segments[0], 'a log must have at least one segment');
   // Nothing is open yet.
   machineOf(settings.machines, oldest.header);
   const { before: begin, incarnation, machine, membership, membershipIndex } = oldest.header;
@@ -213,11 +213,11 @@ async function requireMarked(
   group: GroupId,
   path: string,
 ): Promise<void> {
-  const youngest = present(segments.at(-1), 'there is at least one segment');
+  const youngest = present(segments.at(-1), 'a log must have at least one segment');
   if (marker.index > youngest.before.index || marker.index <= begin.index) return;
   const segment = present(
     segments.findLast(({ before }) => before.index < marker.index),
-    'the marker lies above the begin',
+    'no segment contains the marker index',
   );
   const place =
     marker.index === segment.tail.index ? segment.tail : (await segment.read(marker.index, marker.index, 1))[0];

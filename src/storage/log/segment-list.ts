@@ -7,7 +7,7 @@ export class SegmentList {
   private segments: Segment[];
 
   constructor(segments: readonly Segment[]) {
-    assert(segments.length > 0, 'a log has at least one segment');
+    assert(segments.length > 0, 'a log must have at least one segment');
     this.segments = [...segments];
   }
 
@@ -16,18 +16,18 @@ export class SegmentList {
   }
 
   get oldest(): Segment {
-    return present(this.segments[0], 'a log has at least one segment');
+    return present(this.segments[0], 'a log must have at least one segment');
   }
 
   get youngest(): Segment {
-    return present(this.segments.at(-1), 'a log has at least one segment');
+    return present(this.segments.at(-1), 'a log must have at least one segment');
   }
 
   /** The segment in which a record stands, or will. */
   holding(index: LogIndex): Segment {
     return present(
       this.lastWhere(({ before }) => before.index < index),
-      `record ${index} lies before the log's begin`,
+      `record ${index} is before the start of the log`,
     );
   }
 
@@ -58,8 +58,8 @@ export class SegmentList {
 
   /** Takes the youngest out, which is not the only one. */
   pop(): Segment {
-    assert(this.segments.length > 1, 'a log has at least one segment');
-    return present(this.segments.pop(), 'there are two');
+    assert(this.segments.length > 1, 'a log must have at least one segment');
+    return present(this.segments.pop(), 'no segment to remove');
   }
 
   /** Takes those before the one that begins after record `through` out, and returns them, oldest first. */

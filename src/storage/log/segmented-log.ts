@@ -100,7 +100,7 @@ export class SegmentedLog {
     const { youngest } = this.segments;
     // Repairing the open segment needs the writer, so a write cannot wait for that.
     const [record] = await (isInWrite && index > youngest.before.index ? youngest : this).read(index, index, 1);
-    return tailAfter(present(record, 'a read returns at least one record'));
+    return tailAfter(present(record, 'a log read returned no records'));
   }
 
   /** Resolves when the records are durable. */
@@ -210,7 +210,7 @@ export class SegmentedLog {
     const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
     if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
     if (bytes < segmentBytes && !isEarly) return;
-    const prepared = await present(this.prepared, 'the next segment is prepared when this one is half full');
+    const prepared = await present(this.prepared, 'the next segment was not prepared');
     await this.settling;
     const full = this.segments.youngest;
     await full.seal();

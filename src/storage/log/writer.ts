@@ -36,7 +36,7 @@ export class Writer {
   persist(requests: readonly PersistRequest[]): Promise<void> {
     return new Promise((resolve, reject) => {
       const isTaken = this.queue.push({ requests, bytes: bytesOf(requests), resolve, reject });
-      assert(isTaken, `more than ${LIMITS.pendingPersists} writes wait for the disk`);
+      assert(isTaken, `more than ${LIMITS.pendingPersists} disk writes are pending`);
       this.begin();
     });
   }

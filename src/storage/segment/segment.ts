@@ -141,7 +141,7 @@ export class Segment {
     const contents = this.open();
     const last = contents.tail.index;
     const overwritten = after.index + records.length;
-    assert(this.held.length === 0 || after.index === last, 'what is held is written before anything is removed');
+    assert(this.held.length === 0 || after.index === last, 'buffered records must be written before truncation');
     await this.database.write([...this.held, ...records], overwritten + 1, last);
     this.held = [];
     if (after.index < last) contents.truncate(after);
@@ -165,7 +165,7 @@ export class Segment {
   async read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
     assert(
       from > this.before.index && from <= to && to <= this.tail.index,
-      `records ${from}..${to} are not of ${this.directory}`,
+      `records ${from}..${to} are not in segment ${this.directory}`,
     );
     const records: LogRecord[] = [];
     let before = from === this.before.index + 1 ? this.before : undefined;

@@ -80,7 +80,7 @@ export class Dispatcher {
       if (member === undefined) return;
       const batch = this.batchOf(member);
       const unrelated = member.port.kind === 'pool' ? member.inFlight - batch.length : 0;
-      const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has a limit');
+      const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has no batch limit');
       if (member.inFlight >= limit && this.drainTimer !== 'expired') {
         this.drain(member);
         return;
@@ -119,7 +119,7 @@ export class Dispatcher {
       if (member === undefined) return;
       const batch = this.batchOf(member);
       for (let taken = 0; taken < share && this.left > 0 && this.hasRoom(member); taken++)
-        this.assign(present(lanes.next(), 'enough events are ready'), member, batch);
+        this.assign(present(lanes.next(), 'too few events are ready'), member, batch);
     }
   }
 

@@ -73,7 +73,7 @@ export class Leases {
   }
 
   end(open: OpenEvent): void {
-    const page = present(this.pages.get(pageOf(open.delivery)), 'a lease has a page');
+    const page = present(this.pages.get(pageOf(open.delivery)), 'the lease has no page');
     page.events[open.delivery % PAGE_EVENTS] = undefined;
     if (--page.count === 0) this.pages.delete(pageOf(open.delivery));
     const { member } = leaseOf(open);
@@ -89,5 +89,5 @@ function pageOf(number: number): number {
 }
 
 export function leaseOf({ lease }: OpenEvent): Lease {
-  return present(lease, 'a consumer holds the event');
+  return present(lease, 'the event is not leased to a consumer');
 }

@@ -34,7 +34,7 @@ export class BackwardScan {
       while (from + records.length <= to) {
         if (bytes >= LIMITS.readChunkBytes) return undefined;
         const read = await this.log.read(logIndex(from + records.length), to, LIMITS.readChunkBytes - bytes);
-        assert(read.length > 0, 'a read returns at least one record');
+        assert(read.length > 0, 'a log read returned no records');
         for (const record of read) {
           records.push(record);
           bytes += plainSizeOf(record);

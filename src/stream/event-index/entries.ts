@@ -36,7 +36,7 @@ export function sortEntries(bytes: Uint8Array, entries: Uint32Array, start = 0, 
     insertionSort(bytes, entries, start, end, depth);
     return;
   }
-  assert(end - start <= POSITIONS, 'the limits on tables and records keep the number of entries below this');
+  assert(end - start <= POSITIONS, 'too many index entries');
   const unsorted = entries.slice(start, end);
   let shared = Number.POSITIVE_INFINITY;
   for (let at = 1; at < unsorted.length && shared > depth; at++)

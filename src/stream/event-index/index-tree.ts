@@ -122,7 +122,7 @@ export class IndexTree {
   /** Replaces the frozen table with a run. The copies become durable before the run that points to them. */
   async flush(): Promise<void> {
     const { folder, budget, incarnation } = this.options;
-    const table = present(this.frozen, 'a table is frozen');
+    const table = present(this.frozen, 'no frozen table');
     const { after, tail, copyEnd } = table;
     const run = await this.createRun(FLUSH_FILE, table, table.memoryBytes, async () => {
       await this.copies.append(table, budget.turns);

@@ -54,7 +54,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
   }
 
   *adding(record: LogRecord): Work<void> {
-    assert(follows(this.tail, record), 'the index receives the records of one log in order');
+    assert(follows(this.tail, record), 'the index received a record out of order');
     if (record.kind === 'events' && record.eventCount > 0) {
       for (const entry of yield* new RecordKeys(record).deriving(this.copies)) {
         this.put(entry);

@@ -43,11 +43,11 @@ export async function mergeRuns(
   turns: Turns = UNDIVIDED,
 ): Promise<void> {
   const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
-  const after = Math.max(present(runs[0], 'a merge has inputs').after, job.removedThrough);
+  const after = Math.max(present(runs[0], 'no runs to merge').after, job.removedThrough);
   const inputs: Input[] = [];
   for (const run of runs) inputs.push(...(await nextLeaf(run.leaves())));
   await folder.write(job.output, async (output) => {
-    const writer = new RunWriter(output, { ...present(runs.at(-1), 'a merge has inputs').header, after });
+    const writer = new RunWriter(output, { ...present(runs.at(-1), 'no runs to merge').header, after });
     while (inputs.length > 0) {
       const exhausted = copyRows(inputs, writer, after);
       inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextLeaf(exhausted.leaves)));

@@ -159,7 +159,7 @@ export class RecordKeys {
 
   private batchOf(counter: number): OpenBatch {
     const next = firstWhere(this.batches, ({ header }) => header.baseCounter > counter);
-    return present(this.batches[next - 1], 'the event is in this record');
+    return present(this.batches[next - 1], 'the event is not in this record');
   }
 
   private recordKey(copies: CopyTarget | undefined): KeyEntry {
@@ -206,5 +206,5 @@ export class RecordKeys {
 }
 
 function entryAt({ body, known }: GroupedBatch, position: number): KeyEntry {
-  return present(known[body.namespaceIndexOf(position)], 'the batch was grouped');
+  return present(known[body.namespaceIndexOf(position)], 'the batch was not grouped');
 }

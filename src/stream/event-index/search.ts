@@ -143,7 +143,7 @@ export class Search {
     const records = await this.logScan.read(span);
     if (this.scanBudget > 0 && !this.isFollowing && !sampleMatches(records, namespaces))
       for (const { bytes } of records) this.scanBudget -= BYTES_PER_NAME + bytes.byteLength;
-    const { index: through } = present(records.at(backwards ? 0 : -1), 'a read returns at least one record');
+    const { index: through } = present(records.at(backwards ? 0 : -1), 'a log read returned no records');
     return { kind: 'records', records, through };
   }
 }
@@ -157,7 +157,7 @@ function copiesAmong(
   const copies: Posting[] = [];
   let bytes = 0;
   for (let at = start; at < end; at++) {
-    const posting = present(postings[at], 'the position is in range');
+    const posting = present(postings[at], 'posting position out of range');
     const { index, length } = posting;
     if (length === 0 || (bytes >= LIMITS.readResponseBytes && index !== copies.at(-1)?.index))
       return { copies: copies.filter((copy) => copy.index !== index), bytes, rest: index };
@@ -169,7 +169,7 @@ function copiesAmong(
 
 /** The record of the first posting, and those that directly follow it and must also be read from the log. */
 function adjacentRecords(postings: readonly Posting[], start: number, end: number): LogRead {
-  const { index: first } = present(postings[start], 'there is a posting');
+  const { index: first } = present(postings[start], 'posting position out of range');
   let last = first;
   for (const { index, length } of postings.slice(start, Math.min(end, start + FIRST_POSTINGS))) {
     if (Math.abs(index - last) > 1) break;

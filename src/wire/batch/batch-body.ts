@@ -181,7 +181,7 @@ export class BodyReader {
 }
 
 function textAt(column: TextColumn, position: number): string {
-  return present(column.distinct[column.index?.[position] ?? 0], 'the index was checked when the body was opened');
+  return present(column.distinct[column.index?.[position] ?? 0], 'column index out of range');
 }
 
 function offsetOf(lengths: Columns['lengths'], position: number): number {

@@ -46,7 +46,7 @@ export function decompressBody(packed: PackedBody): PackedBody {
   const { body, count, checksum } = packed;
   if (!isCompressed(body)) return packed;
   const { data } = openBody(body).columns;
-  assert(data instanceof DataBlocks, 'a compressed body has blocks');
+  assert(data instanceof DataBlocks, 'the compressed body has no blocks');
   return { body: Buffer.concat([...plainPieces(body, data)]), count, checksum: plainChecksumOf(body, checksum) };
 }
 

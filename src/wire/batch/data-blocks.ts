@@ -64,7 +64,7 @@ export class DataBlocks {
 
   /** Decompresses one block without caching it. Throws DATA_LOSS if it is corrupt. */
   decompress(index: number): Uint8Array {
-    const block = this.column.subarray(this.offsets[index], present(this.offsets[index + 1], 'the block exists'));
+    const block = this.column.subarray(this.offsets[index], present(this.offsets[index + 1], 'block not found'));
     try {
       return decompressBlock(block, Math.min(BLOCK_BYTES, this.byteLength - index * BLOCK_BYTES));
     } catch (cause) {

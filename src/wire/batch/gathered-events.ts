@@ -50,7 +50,7 @@ interface Stamp {
 /** Packs events of ascending counters, 1 to 65,536 that lie less than 2^32 apart. */
 export function packGathered(events: readonly Event[]): Buffer {
   const [first] = events;
-  assert(first !== undefined, 'there is an event to pack');
+  assert(first !== undefined, 'no events to pack');
   const stamps = stampsOf(events);
   const bodyAt = HEADER_BYTES + events.length * COUNTER_BYTES + stamps.length * STAMP_BYTES;
   const bytes = encodeBody(events, bodyAt);
@@ -137,7 +137,7 @@ export class GatheredEvents {
 
   idOf(position: number): EventId {
     const stamp = this.stamps[firstWhere(this.stamps, ({ end }) => end > position)];
-    return { counter: this.counterOf(position), actor: present(stamp, 'a stamp for each event').actor };
+    return { counter: this.counterOf(position), actor: present(stamp, 'the event has no stamp').actor };
   }
 
   /** Calls `visit` for each event, in order. */

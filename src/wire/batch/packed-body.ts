@@ -34,7 +34,7 @@ export function packBody(events: readonly NewEvent[]): PackedBody {
 /** The same without a checksum, behind `before` bytes that are the caller's to fill: they hold anything. */
 export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const count = events.length;
-  assert(count >= 1 && count <= LIMITS.eventsPerBatch, `a batch of ${count} events`);
+  assert(count >= 1 && count <= LIMITS.eventsPerBatch, `invalid batch size: ${count} events`);
   const namespaces = new DistinctTexts(count);
   const lengths = new Uint32Array(count);
   let dataBytes = 0;
@@ -98,7 +98,7 @@ const NO_OPTIONAL_COLUMNS = new Uint8Array([NIL, NIL, NIL, NIL]);
  * pieces around its data. The result is overwritten by nothing, but keeps a larger buffer alive: copy it.
  */
 function packElements(elements: readonly unknown[]): Uint8Array {
-  assert(elements.length < 16, 'the header of a short array is one byte');
+  assert(elements.length < 16, 'too many elements for a one-byte array header');
   return packr.pack(elements).subarray(1);
 }
 

@@ -34,8 +34,8 @@ export class NodeKey {
   private constructor(key: KeyObject) {
     const { d, x } = key.export({ format: 'jwk' });
     this.key = key;
-    this.secret = `${present(d, 'a private key')}.${present(x, 'a public key')}`;
-    this.publicKey = Buffer.from(present(x, 'a public key'), 'base64url');
+    this.secret = `${present(d, 'missing private key')}.${present(x, 'missing public key')}`;
+    this.publicKey = Buffer.from(present(x, 'missing public key'), 'base64url');
     this.instance = instanceOf(this.publicKey);
   }
 

@@ -27,7 +27,7 @@ export function nodeHeartbeat(): proto.DeliverRequest {
 /** Several requests as one, in their order; at least one. */
 export function frameOf(requests: readonly proto.DeliverRequest[]): proto.DeliverRequest {
   const [first, ...more] = requests;
-  return { ...present(first, 'a frame carries something'), more };
+  return { ...present(first, 'a frame must contain at least one message'), more };
 }
 
 /** The requests of a frame; none is said by node heartbeats. Throws INVALID_ARGUMENT where frames are nested. */

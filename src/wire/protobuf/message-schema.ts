@@ -113,9 +113,9 @@ function addField(message: MessageSchema, field: Fields, schemaOf: (name: string
   const type = numberOf(field, 5);
   const typeName = textOf(field, 6);
   const [wireType] = [...TYPES.keys()].filter((each) => TYPES.get(each)?.includes(type));
-  assert(wireType !== undefined, `${path} is of a type that no field of ours has`);
+  assert(wireType !== undefined, `${path} has an unsupported field type`);
   const isRepeatedNumber = numberOf(field, 4) === REPEATED && wireType !== WireType.LengthDelimited;
-  assert(!isRepeatedNumber, `${path} would let many numbers through as one field`);
+  assert(!isRepeatedNumber, `${path}: repeated numeric fields are not supported`);
   message.fields[numberOf(field, 3)] = {
     name,
     wireType,

@@ -226,7 +226,7 @@ test(
       [['create', 'more', '--replicas', '8'], 2, /--replicas/],
       [['delete', 'orders'], 2, /--yes.* is missing/],
       [['delete', 'nosuch', '--yes'], 1, /stream: "nosuch" not found/],
-      [['delete', 'default', '--yes'], 1, /stream "default" is a system stream and can't be deleted/],
+      [['delete', 'default', '--yes'], 1, /stream "default" is built in and cannot be deleted/],
       [['show', 'nosuch'], 1, /stream: "nosuch" not found/],
     ] as const;
     for (const [args, code, says] of wrong) {

@@ -95,7 +95,7 @@ test('applying a record that is not the next breaks an invariant', () => {
   const machine = machineAfter(events(1));
   assert.throws(
     () => machine.apply({ ...next(machine, events(1)), index: logIndex(3) }),
-    /record 3 was to be applied after record 1/,
+    /cannot apply record 3 after record 1/,
   );
 });
 

@@ -100,17 +100,17 @@ test('a promise is never replaced by another set', async (t) => {
   t.after(() => directory.close());
   await directory.promise(membersOf(1, 2));
   await directory.promise(membersOf(2, 1));
-  await assert.rejects(directory.promise(membersOf(1, 2, 3)), /never replaced/);
+  await assert.rejects(directory.promise(membersOf(1, 2, 3)), /must not change/);
   await assert.rejects(
     directory.promise(membersOf(1, 2).map((member) => ({ ...member, instance: 'f'.repeat(32) }))),
-    /never replaced/,
+    /must not change/,
   );
 });
 
 test('joining a cluster comes after making the groups', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await openNode(t, dir);
-  await assert.rejects(node.directory.joinCluster('a'.repeat(32)), /groups are made before/);
+  await assert.rejects(node.directory.joinCluster('a'.repeat(32)), /groups must be created before/);
   await node.storage.createGroup({
     group: GROUP,
     incarnation: 'b'.repeat(32),
@@ -119,7 +119,7 @@ test('joining a cluster comes after making the groups', async (t) => {
   });
   await node.directory.joinCluster('a'.repeat(32));
   await node.directory.joinCluster('a'.repeat(32));
-  await assert.rejects(node.directory.joinCluster('b'.repeat(32)), /was to join/);
+  await assert.rejects(node.directory.joinCluster('b'.repeat(32)), /already belongs to cluster/);
   await node.close();
   assert.equal((await openNode(t, dir)).directory.identity.clusterId, 'a'.repeat(32));
 });

@@ -59,7 +59,7 @@ export class LegacyProducers {
     if (known !== undefined) this.use({ ...known, epoch: known.epoch + 1, openedAs: id, usedMs });
     else if (!this.producers.has(id)) this.use({ id, name, epoch: 1, openedAs: id, usedMs, sequence: 0, batches: [] });
     if (this.producers.size <= MAX_PRODUCERS) return;
-    const evicted = all.find((producer) => producer.name === '') ?? present(all[0], 'the table is full');
+    const evicted = all.find((producer) => producer.name === '') ?? present(all[0], 'no producer to evict');
     this.producers.delete(evicted.id);
   }
 
