@@ -23,6 +23,8 @@ const LOG_EVENTS = flags.quick ? [20_000, 40_000] : [500_000, 1_000_000, 2_000_0
 const EVENT_BYTES = flags.quick ? [32, 131_072] : [32, 128, 512, 2048, 16_384, 131_072];
 const STREAMS = flags.quick ? [1, 3] : [1, 3, 10, 30, 100, 300];
 const WRITE_MS = flags.quick ? 200 : 4000;
+// Many busy streams slow down whenever the journal drains, so this must cover a whole cycle of about ten seconds.
+const STREAMS_WRITE_MS = flags.quick ? WRITE_MS : 12_000;
 const READ_MS = WRITE_MS / 2;
 const WARM_UP_MS = WRITE_MS / 2;
 const BATCH_BYTES = 60 * 1024;
@@ -136,7 +138,7 @@ async function byStreams(root, record) {
   const roundRobin = async (events, inFlight) => {
     const append = async () => (await clients[calls++ % clients.length].append(events())).count;
     await rateOf(append, inFlight, after(WARM_UP_MS));
-    return await rateOf(append, inFlight, after(WRITE_MS));
+    return await rateOf(append, inFlight, after(STREAMS_WRITE_MS));
   };
   try {
     for (const streams of STREAMS) {
