@@ -3224,6 +3224,7 @@ types:
     replicas: [ number, undefined ]
     retriedAfterUnknown: boolean
     term: number
+    toJSON: { (): { returns: { "[key]": unknown } } }
   $ReceiptEntry:
     deadLetters?: { Array<0>: number }
     incarnation: string
