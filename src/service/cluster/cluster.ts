@@ -9,6 +9,7 @@ import { authorize, requireAnyPermission, uncounted } from '../auth/authorize.js
 import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
 import { asActor, type MembersView, removeMember, requireCluster, transferLeadership } from './members.js';
 import { Placement } from './placement.js';
+import type { QuarantinedOn } from './removal-quarantine.js';
 
 /** What there is to know of a node and its cluster at this moment. */
 export interface ClusterView extends MembersView {
@@ -131,7 +132,18 @@ export class ClusterUseCases {
     // A caller that may remove a member need not be allowed to manage its streams.
     const hasMajority = async (stream: string): Promise<boolean> =>
       (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
-    return await removeMember(this.view(), actor, hasMajority);
+    return await removeMember(this.view(), actor, hasMajority, () => this.findQuarantined());
+  }
+
+  /** Asks only connected members, so that a dead one does not delay its own removal. */
+  private async findQuarantined(): Promise<QuarantinedOn> {
+    const view = this.view();
+    const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
+    const asked = others.map(async (member) => (await this.askNode(member)) ?? unreachable(member));
+    const found = new Map<number, ActorId[]>();
+    for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(asked))])
+      for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
+    return found;
   }
 
   /** Hands leadership to an actor, 0 for anybody; resolves with the leader then, where that is known. */

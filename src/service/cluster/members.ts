@@ -15,6 +15,7 @@ import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../.
 import type { HostedGroup } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Membership } from '../../wire/index.js';
+import { type QuarantinedOn, requireIntactMajorities } from './removal-quarantine.js';
 
 /** What is needed to change a cluster's members. */
 export interface MembersView {
@@ -85,14 +86,17 @@ export async function removeMember(
   view: MembersView,
   id: number,
   hasMajority: HasMajority = async () => false,
+  findQuarantined: () => Promise<QuarantinedOn> = async () => new Map(),
 ): Promise<readonly ActorId[]> {
   const actor = asActor(id);
   const cluster = leading(view.cluster, view);
   const member = await findMember(cluster, actor);
+  const quarantined = await findQuarantined();
   const stuck = await stuckStreams(view, actor, hasMajority);
   requireQuorumWithout(view, actor);
   requireNoneStuck(stuck, actor);
   const unreachable = cluster.unreachableBy(view.isLinked);
+  requireIntactMajorities(cluster.state, actor, unreachable, quarantined);
   await cluster.remove({ actor, instance: member.instance }, { unreachable });
   return cluster.group.members.committed.voters;
 }

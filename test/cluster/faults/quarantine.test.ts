@@ -157,6 +157,29 @@ test(
 );
 
 test(
+  'a stopped member cannot be removed while a quarantined replica needs its vote',
+  withReadyCluster({}, async (cluster) => {
+    const streams = await Streams.create(cluster, { a: 3 });
+    const [one, two, three] = cluster.nodes;
+    const client = cluster.client({ hosts: [one.address, two.address] });
+    for (const name of ['a', 'default'] as const) {
+      await killAll(cluster);
+      flipRecordBit(streams.replica(2, name));
+      for (const node of [one, two]) node.start();
+      await until('the replica is quarantined', async () => (await two.status())?.quarantinedReplicas.length === 1);
+      await client.streams();
+      const message = new RegExp(`stream "${name}" still needs actor 3.*quarantined on actor 2`);
+      await assert.rejects(client.removeMember(3), { code: 'QUORUM_AT_RISK', message });
+      await cluster.start();
+      await streams.requireHealed();
+    }
+    await three.kill();
+    await streams.append(1);
+    assert.deepEqual(await client.removeMember(3), [1, 2]);
+  }),
+);
+
+test(
   'a single node refuses a corrupt stream and serves the others, also after a restart',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const streams = await Streams.create(cluster, { a: 1, b: 1 });

@@ -1,0 +1,30 @@
+import { type ActorId, FlotillaError } from '../../base/index.js';
+import { type ClusterState, isHeldBy, mayName } from '../../machine/cluster/index.js';
+
+/** The nodes on which each Raft group's replica is quarantined. */
+export type QuarantinedOn = ReadonlyMap<number, readonly ActorId[]>;
+
+/**
+ * Throws QUORUM_AT_RISK if quarantines leave a stream of the leaving member without a majority. The stream could not
+ * commit the removal, and may need that member's vote to admit its replacements.
+ */
+export function requireIntactMajorities(
+  { members, streams }: ClusterState,
+  leaving: ActorId,
+  unreachable: readonly ActorId[],
+  quarantinedOn: QuarantinedOn,
+): void {
+  for (const entry of streams) {
+    const quarantined = quarantinedOn.get(entry.group);
+    if (quarantined === undefined || !mayName(entry, leaving)) continue;
+    const holders = members.filter(({ actor }) => isHeldBy(entry, actor));
+    const intact = holders.filter(({ actor }) => !unreachable.includes(actor) && !quarantined.includes(actor));
+    if (2 * intact.length > holders.length) continue;
+    throw new FlotillaError(
+      'QUORUM_AT_RISK',
+      `stream "${entry.name}" still needs actor ${leaving}: it has no majority, and its replica is quarantined on ` +
+        `actor ${quarantined.join(' and actor ')}. Nothing was changed: start any stopped members and wait for the ` +
+        'replacement, or salvage the stream',
+    );
+  }
+}
