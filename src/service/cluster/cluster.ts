@@ -132,18 +132,7 @@ export class ClusterUseCases {
     // A caller that may remove a member need not be allowed to manage its streams.
     const hasMajority = async (stream: string): Promise<boolean> =>
       (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
-    return await removeMember(this.view(), actor, hasMajority, () => this.findQuarantined());
-  }
-
-  /** Asks only connected members, so that a dead one does not delay its own removal. */
-  private async findQuarantined(): Promise<QuarantinedOn> {
-    const view = this.view();
-    const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
-    const asked = others.map(async (member) => (await this.askNode(member)) ?? unreachable(member));
-    const found = new Map<number, ActorId[]>();
-    for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(asked))])
-      for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
-    return found;
+    return await removeMember(this.view(), actor, hasMajority, () => findQuarantined(this.view(), this.askNode));
   }
 
   /** Hands leadership to an actor, 0 for anybody; resolves with the leader then, where that is known. */
@@ -170,6 +159,16 @@ export class ClusterUseCases {
   ): Promise<readonly StreamMove[]> {
     return await this.placement.balance(caller, { dryRun });
   }
+}
+
+/** Asks only connected members, so that a dead one does not delay its own removal. */
+async function findQuarantined(view: ClusterView, askNode: AskNode): Promise<QuarantinedOn> {
+  const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
+  const asked = others.map(async (member) => (await askNode(member)) ?? unreachable(member));
+  const found = new Map<number, ActorId[]>();
+  for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(asked))])
+    for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
+  return found;
 }
 
 function ownStatus({ self, stream, streams, version, cluster, quarantined }: ClusterView): NodeStatus {
