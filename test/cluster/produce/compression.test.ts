@@ -90,14 +90,13 @@ test('consumer groups and webhooks receive compressed events, also scheduled one
   await jobs.webhook('hook').create({ url: receiver.url, glob: '/orders/7' });
   await jobs.append(EVENTS.map((event, n) => (n < 100 ? event : { ...event, delayMs: 50 })));
   assert.deepEqual(await areCompressed('jobs'), [true]);
-  const delivered: string[] = [];
-  for await (const { event } of jobs.group('all')) if (delivered.push(event.text()) === ALL.length) break;
-  assert.deepEqual(delivered.toSorted(), ALL.toSorted());
-  await until('the webhook has its events', () => receiver.requests.length >= SEVENTH.length);
-  assert.deepEqual(
-    receiver.requests.map(({ body }) => JSON.parse(body).data),
-    SEVENTH,
-  );
+  // A new stream may move to its preferred leader, which redelivers the events in flight.
+  const delivered = new Set<string>();
+  for await (const { event } of jobs.group('all')) if (delivered.add(event.text()).size === ALL.length) break;
+  assert.deepEqual(delivered, new Set(ALL));
+  const received = () => [...new Set(receiver.requests.map(({ body }) => JSON.parse(body).data))];
+  await until('the webhook has its events', () => received().length >= SEVENTH.length);
+  assert.deepEqual(received(), SEVENTH);
 });
 
 test('schemas and conditions apply to compressed batches', async () => {
