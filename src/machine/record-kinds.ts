@@ -6,6 +6,9 @@ export const FIRST_VERSION = 1;
 /** The cluster version of release 0.2.0. Versions 2 and 3 belong to release a8c31cb and never become active. */
 export const VERSION_4 = 4;
 
+/** The cluster version of release 0.3.0. */
+export const VERSION_5 = 5;
+
 /** How records of a kind come into the log. */
 export interface RecordKindTraits {
   /** What stands for the kind in a record's envelope. Never given to another kind. */

@@ -1,4 +1,4 @@
-import { VERSION_4 } from '../../machine/index.js';
+import { VERSION_5 } from '../../machine/index.js';
 
 /** Versions of what nodes say to each other and put into the log, from the lowest to the highest that a node speaks. */
 export interface VersionRange {
@@ -7,7 +7,7 @@ export interface VersionRange {
 }
 
 /** What this version of Flotilla speaks. */
-export const SPOKEN_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_4 };
+export const SPOKEN_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_5 };
 
 /** As the hello says it: `1`, or `1-2`. */
 export function formatVersions({ lowest, highest }: VersionRange): string {
