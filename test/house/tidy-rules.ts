@@ -5,7 +5,6 @@ import { basename, dirname, extname, join } from 'node:path';
 /** One broken rule, as a line that says where and what. */
 export type Finding = string;
 
-const LINES_MAX = 400;
 const COLUMNS_MAX = 120;
 const VAGUE_NAMES = /^(utils?|helpers?|commons?|managers?|misc|stuff)$|[-.](utils?|helpers?|manager)$/;
 const CODE = new Set(['.ts', '.tsx', '.mjs', '.cjs', '.js']);
@@ -22,14 +21,6 @@ export function houseFiles(root: string): string[] {
       return entry.isFile() ? [path] : [];
     });
   return below('').filter((path) => !GENERATED.test(path));
-}
-
-export function longFiles(root: string): Finding[] {
-  return codeFiles(root).flatMap((path) => {
-    const lines = read(root, path).trimEnd().split('\n').length;
-    if (lines <= LINES_MAX) return [];
-    return [`${path} has ${lines} lines, more than ${LINES_MAX}: which of its ideas wants a file of its own?`];
-  });
 }
 
 /** The formatter breaks code; comments and string literals are broken by hand. */

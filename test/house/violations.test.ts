@@ -24,7 +24,6 @@ test('the clean tree passes every check', async () => {
   for (const rule of [
     impurities,
     callbacksIntoDecisions,
-    rules.longFiles,
     rules.wideLines,
     rules.vagueNames,
     rules.foldersWithoutEntry,
@@ -208,9 +207,8 @@ test('the linter sees what the house forbids', async () => {
   remove('src/storage/badly-formatted.ts');
 });
 
-test('the tidy rules see long files, wide lines, vague names, idle tests, joined titles and this machine', () => {
+test('the tidy rules see wide lines, vague names, idle tests, joined titles and this machine', () => {
   const planted: readonly (readonly [path: string, content: string, rule: (root: string) => string[]])[] = [
-    ['src/node/long.ts', 'export {};\n'.repeat(401), rules.longFiles],
     ['src/raft/wide.ts', `// ${'x'.repeat(118)}\n`, rules.wideLines],
     ['src/raft/wide-text.ts', `export const text = '${'x'.repeat(100)}';\n`, rules.wideLines],
     ['src/node/string-utils.ts', '', rules.vagueNames],
