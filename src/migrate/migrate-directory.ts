@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { type ActorId, FlotillaError, messageOf } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.js';
 import { CLUSTER_KIND } from '../machine/cluster/index.js';
+import { VERSION_4 } from '../machine/index.js';
 import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import {
   groupsPathOf,
@@ -10,10 +11,9 @@ import {
   newIdentity,
   type Predecessor,
   readIdentity,
-  VERSION_4_IDENTITY,
   writeIdentity,
 } from '../storage/directory/index.js';
-import { unlessDamaged } from '../storage/disk/index.js';
+import { guardFormatOf, unlessDamaged } from '../storage/disk/index.js';
 import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.js';
 import { withMirror } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
@@ -78,7 +78,12 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
     logger?.info({ path }, 'migration: found data of release a8c31cb; verifying it');
     const log = await rehearse({ path, disk, identity });
     await beforeCommit?.(clusterOf(identity, known, log), log);
-    identity = { ...identity, format: VERSION_4_IDENTITY, secret: NodeKey.generate().secret, migration: 'started' };
+    identity = {
+      ...identity,
+      format: guardFormatOf(VERSION_4),
+      secret: NodeKey.generate().secret,
+      migration: 'started',
+    };
     await writeIdentity(path, identity, disk);
   }
   logger?.info({ path }, 'migration: upgrading the directory; earlier releases can no longer open it');
@@ -95,7 +100,7 @@ const reservePath = (path: string): string => join(path, 'reserve');
 
 /** A node outside any cluster holds no events and no votes, so it can take a regular identity. */
 function unjoinedIdentity({ actor, successorOf }: NodeIdentity & { successorOf?: Predecessor }): NodeIdentity {
-  const identity = { ...newIdentity(actor), format: VERSION_4_IDENTITY };
+  const identity = { ...newIdentity(actor), format: guardFormatOf(VERSION_4) };
   if (successorOf === undefined) return identity;
   // The node was resyncing. No key is pinned for its former instance, so the members accept a new one.
   return { ...identity, predecessor: { ...successorOf, secret: NodeKey.generate().secret } };

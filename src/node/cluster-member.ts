@@ -3,7 +3,6 @@ import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present
 import { CLUSTER_GROUP, Replication, SetAsideWatch } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { VERSION_4 } from '../machine/index.js';
 import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { HostedGroup } from '../raft-group/index.js';
@@ -297,7 +296,7 @@ export class ClusterMember {
     const { directory } = this.options.data;
     const { keys } = this.bootstrap;
     versions.follow(state.activeVersion);
-    if (state.activeVersion >= VERSION_4) directory.noteVersion4().catch(onFatal);
+    directory.noteVersion(state.activeVersion).catch(onFatal);
     if (state.migratedKeys !== undefined) keys.follow(state.migratedKeys);
     links.setMembers(known.follow(state));
     formation.setMembers(

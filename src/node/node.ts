@@ -1,7 +1,6 @@
 import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
-import { VERSION_4 } from '../machine/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, handOver, type Service } from '../service/index.js';
 import { processBudget } from '../storage/index.js';
@@ -56,7 +55,7 @@ export class FlotillaNode implements Inside {
       this.settle = resolve;
     });
     this.versions = new SpokenVersions(parts.versions ?? SPOKEN_VERSIONS, logging.logger('node'));
-    if (directory.needsVersion4 && directory.identity.clusterId !== undefined) this.versions.follow(VERSION_4);
+    if (directory.identity.clusterId !== undefined) this.versions.follow(directory.requiredVersion);
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });

@@ -3,6 +3,7 @@ import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../base/index
 import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, isHeldBy, streamOf } from '../machine/cluster/index.js';
+import { VERSION_4 } from '../machine/index.js';
 import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
 import type { NodeDirectory, QuarantinePolicy } from '../storage/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
@@ -17,7 +18,7 @@ export function quarantinePolicy(directory: NodeDirectory, metrics: Metrics, log
   return {
     allows: (corrupt, intact) => {
       // Older releases ignore replica ids, and would take the replacement for its predecessor.
-      if (!isMember() || !directory.needsVersion4) return false;
+      if (!isMember() || directory.requiredVersion < VERSION_4) return false;
       // A single node has nothing to serve without its catalogue, or without any stream.
       return !directory.isAlone || (!corrupt.includes(CLUSTER_GROUP) && intact.some((id) => id !== CLUSTER_GROUP));
     },

@@ -1,8 +1,15 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { FlotillaError, messageOf, viewOf } from '../base/index.js';
+import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
 import { makeDirectories } from '../storage/directory/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile } from '../storage/disk/index.js';
+import {
+  type Disk,
+  guardedVersionOf,
+  NEWEST_GUARD_FORMAT,
+  readCheckedFile,
+  replaceCheckedFile,
+} from '../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import {
   CHECKPOINT_FORMATS,
@@ -35,12 +42,9 @@ export interface RecordsFile extends BackupFile {
   readonly tail: LogTail;
 }
 
-/** The manifest format of a backup that holds data which release ad8c9e0 would misread. */
-export const VERSION_4_MANIFEST = 2;
-
 /** Lists a backup's contents. Unlisted files are ignored. */
 export interface BackupManifest {
-  /** Default: 1. */
+  /** Locks out older releases; see `guardFormatOf`. Default: 1. */
   readonly format?: number;
   readonly stream: string;
   /** 32 hexadecimal digits each. */
@@ -84,7 +88,7 @@ export class BackupFolder {
     return new BackupFolder(
       path,
       disk,
-      await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST), VERSION_4_MANIFEST),
+      await readCheckedFile<BackupManifest>(disk, join(path, MANIFEST), NEWEST_GUARD_FORMAT),
     );
   }
 
@@ -120,11 +124,13 @@ export class BackupFolder {
     return decoded;
   }
 
-  /** Whether the backup may hold records of release a8c31cb, or use features of 0.2.0. */
-  async needsVersion4(): Promise<boolean> {
-    const { format, checkpoint } = this.requireManifest();
-    const start = Buffer.from((await this.readWhole(checkpoint)).subarray(0, 32)).toString();
-    return format === VERSION_4_MANIFEST || start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
+  /** The lowest cluster version that can hold the backup's data. */
+  async requiredVersion(): Promise<number> {
+    const manifest = this.requireManifest();
+    const start = Buffer.from((await this.readWhole(manifest.checkpoint)).subarray(0, 32)).toString();
+    // Release a8c31cb wrote manifests of format 1.
+    const isLegacy = start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
+    return Math.max(guardedVersionOf(manifest), isLegacy ? VERSION_4 : FIRST_VERSION);
   }
 
   /** The records of a file, verified; `before` is what the first of them must follow. */

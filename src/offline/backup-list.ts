@@ -1,7 +1,15 @@
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../base/index.js';
+import { type Accounts, versionRequiredByAccounts } from '../machine/cluster/index.js';
+import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
 import { makeDirectories } from '../storage/directory/index.js';
-import { readCheckedFile, replaceCheckedFile, unlessDamaged } from '../storage/disk/index.js';
+import {
+  guardFormatOf,
+  NEWEST_GUARD_FORMAT,
+  readCheckedFile,
+  replaceCheckedFile,
+  unlessDamaged,
+} from '../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import type { CatalogueCopy, CopiedStream } from '../wire/index.js';
 import { BackupFolder } from './backup-folder.js';
@@ -54,11 +62,14 @@ export function nameOfListed({ folder }: ListedStream): string {
 }
 
 export function readBackupList(directory: string): Promise<BackupList | undefined> {
-  return readCheckedFile<BackupList>(nodeDisk, resolve(directory, LIST));
+  return readCheckedFile<BackupList>(nodeDisk, resolve(directory, LIST), NEWEST_GUARD_FORMAT);
 }
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
-  return replaceCheckedFile(nodeDisk, join(directory, LIST), list);
+  const version = list.accounts === undefined ? FIRST_VERSION : versionRequiredByAccounts(list.accounts as Accounts);
+  // Release 0.2.0 reads only format 1 of this file, which is safe for version 4 because ad8c9e0 restores no accounts.
+  const format = guardFormatOf(version > VERSION_4 ? version : FIRST_VERSION);
+  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format });
 }
 
 /** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */

@@ -1,8 +1,14 @@
 import { join, resolve } from 'node:path';
 import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import type { FlotillaClient, LogStart } from '../client/index.js';
-import { isLegacyState, recordNeedsVersion4, StreamMachine, stateNeedsVersion4 } from '../machine/stream/index.js';
-import { replaceFile } from '../storage/disk/index.js';
+import { VERSION_4 } from '../machine/index.js';
+import {
+  isLegacyState,
+  StreamMachine,
+  versionRequiredByRecord,
+  versionRequiredByState,
+} from '../machine/stream/index.js';
+import { guardedFor, guardFormatOf, replaceFile } from '../storage/disk/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, tailAfter } from '../wire/index.js';
 import {
   BackupFolder,
@@ -13,7 +19,6 @@ import {
   recordsFileName,
   sha256Of,
   tailOf,
-  VERSION_4_MANIFEST,
 } from './backup-folder.js';
 
 /** Summarizes a backup's contents. */
@@ -221,9 +226,9 @@ export class BackupWriter {
       throw new FlotillaError('INTERNAL', 'cannot start a new backup without an initial checkpoint');
     await replaceFile(folder.disk, join(folder.path, CHECKPOINT), checkpoint);
     const { before, state } = decodeCheckpoint(checkpoint);
-    const needsVersion4 = isLegacyState(state) || stateNeedsVersion4(StreamMachine.decode(state));
+    const version = isLegacyState(state) ? VERSION_4 : versionRequiredByState(StreamMachine.decode(state));
     return new BackupWriter(options, {
-      ...(needsVersion4 && { format: VERSION_4_MANIFEST }),
+      format: guardFormatOf(version),
       ...subject,
       confirmed: false,
       begin: before,
@@ -235,7 +240,7 @@ export class BackupWriter {
   /** The record that follows the last one. A promise where a file is full and is written. */
   add(record: LogRecord): Promise<void> | undefined {
     const { bytes } = record;
-    if (recordNeedsVersion4(record)) this.manifest = { ...this.manifest, format: VERSION_4_MANIFEST };
+    this.manifest = guardedFor(this.manifest, versionRequiredByRecord(record));
     if (this.used > 0 && this.used + bytes.byteLength > this.fileBytes)
       return this.flush(false).then(() => this.add(record));
     this.tail = tailAfter(record);

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { invalidArgument } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
-import { CHECKPOINT_FORMATS, encodeCheckpoint, type LogTail } from '../wire/index.js';
+import { checkpointFormatOf, encodeCheckpoint, type LogTail } from '../wire/index.js';
 import { summaryOf } from './backup.js';
 import { BackupFolder } from './backup-folder.js';
 import { backupsIn } from './backup-list.js';
@@ -48,7 +48,7 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
       onProgress?.(tail.nextCounter - 1);
     }
   }
-  const format = (await backup.needsVersion4()) ? CHECKPOINT_FORMATS.migrated : CHECKPOINT_FORMATS.plain;
+  const format = checkpointFormatOf(await backup.requiredVersion());
   const copy = { checkpoint: encodeCheckpoint(checkpoint, format), records };
   const { incarnation } = await client.restoreLog(stream, copy, { replicas });
   return {

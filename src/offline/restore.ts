@@ -12,10 +12,9 @@ import {
   type NodeIdentity,
   newIdentity,
   nodePathOf,
-  VERSION_4_IDENTITY,
   writeIdentity,
 } from '../storage/directory/index.js';
-import type { Disk } from '../storage/disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
 import { isThere, lockDirectory, nodeDisk } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
@@ -117,7 +116,8 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (lock === undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
-    const folder = { path, identity: { ...newIdentity(actor), format: VERSION_4_IDENTITY, clusterId }, disk };
+    // An older release that backs up a newer node cannot tell which version the data requires.
+    const folder = { path, identity: { ...newIdentity(actor), format: NEWEST_GUARD_FORMAT, clusterId }, disk };
     const streams = await fill(folder, contents, options).finally(() => lock.release());
     await disk.rename(path, directory);
     await disk.syncDirectory(parent);

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster, type Speaker } from '../../src/cluster/index.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
-import { VERSION_4 } from '../../src/machine/index.js';
 import type { HostedGroup } from '../../src/raft-group/index.js';
+import { SPOKEN_VERSIONS } from '../../src/wire/index.js';
 import { fateOf, memberOf } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -66,7 +66,7 @@ test('the first leader founds the cluster, and all nodes have the same state', a
   const cluster = await founded();
   for (const actor of [1, 2, 3]) {
     const { clusterId, members, activeVersion } = stateOn(cluster, actor);
-    assert.deepEqual([clusterId, activeVersion], [CLUSTER_ID, VERSION_4]);
+    assert.deepEqual([clusterId, activeVersion], [CLUSTER_ID, SPOKEN_VERSIONS.highest]);
     assert.deepEqual(
       members,
       [1, 2, 3].map((each) => memberOf(actorId(each))),

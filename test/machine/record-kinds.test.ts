@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FIRST_VERSION, RECORD_KINDS, recordKindOf, refusalOfKind, VERSION_4 } from '../../src/machine/index.js';
+import {
+  FIRST_VERSION,
+  RECORD_KINDS,
+  recordKindOf,
+  refusalOfKind,
+  VERSION_4,
+  VERSION_5,
+} from '../../src/machine/index.js';
 
 test('a kind of record is refused until the version that it belongs to is active', () => {
   const refusal = refusalOfKind('log-begin', 1, { since: 2 });
@@ -11,7 +18,7 @@ test('a kind of record is refused until the version that it belongs to is active
 });
 
 test('every record kind belongs to the version of a release', () => {
-  assert.deepEqual([...new Set(Object.values(RECORD_KINDS).map(({ since }) => since))], [FIRST_VERSION, VERSION_4]);
+  for (const { since } of Object.values(RECORD_KINDS)) assert.ok([FIRST_VERSION, VERSION_4, VERSION_5].includes(since));
 });
 
 test('no two kinds of records have one code', () => {

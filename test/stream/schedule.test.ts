@@ -5,9 +5,9 @@ import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
 import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.js';
 import {
   type GroupSettings,
-  recordNeedsVersion4,
   StreamMachine,
-  stateNeedsVersion4,
+  versionRequiredByRecord,
+  versionRequiredByState,
 } from '../../src/machine/stream/index.js';
 import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
@@ -249,7 +249,8 @@ test('large events are released in order, in records of limited size', async () 
     ({ firstCounter }) => firstCounter > 12,
   );
   assert.ok(releases.every(({ eventCount }) => eventCount <= 3));
-  assert.ok(releases.every(recordNeedsVersion4) && stateNeedsVersion4(harness.stream.state));
+  assert.ok(releases.every((record) => versionRequiredByRecord(record) === 4));
+  assert.equal(versionRequiredByState(harness.stream.state), 4);
   assert.deepEqual(counters(await harness.consume('g')), inDueOrder(stored));
 });
 

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { pack, unpack } from 'msgpackr';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { isCompressed, plainLengthOf, savedBytesIn } from '../../src/event/index.js';
-import { recordNeedsVersion4 } from '../../src/machine/stream/index.js';
+import { versionRequiredByRecord } from '../../src/machine/stream/index.js';
 import { compressBlock } from '../../src/wire/batch/block-codec.js';
 import { BLOCK_BYTES } from '../../src/wire/batch/data-blocks.js';
 import {
@@ -130,6 +130,7 @@ test('a changed bit is refused unless the events stay the same', () => {
 });
 
 test('a backup with a compressed batch needs version 4', () => {
-  const needs = (packed: PackedBody) => recordNeedsVersion4({ kind: 'events', payload: storedBatch(packed).bytes });
+  const needs = (packed: PackedBody) =>
+    versionRequiredByRecord({ kind: 'events', payload: storedBatch(packed).bytes }) === 4;
   assert.deepEqual([PLAIN, compressBody(PLAIN)].map(needs), [false, true]);
 });

@@ -42,3 +42,4 @@ export {
   standingOf,
   successorsOf,
 } from './placement.js';
+export { versionRequiredByAccounts } from './required-version.js';

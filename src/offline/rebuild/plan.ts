@@ -10,7 +10,7 @@ import {
   writeIdentity,
   writePlan,
 } from '../../storage/directory/index.js';
-import type { Disk } from '../../storage/disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../../storage/level/index.js';
 import { segmentsPath } from '../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../storage/segment/index.js';
@@ -56,7 +56,8 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   for (const { group, incarnation } of groups) await renewIncarnation(node, group, incarnation);
   const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
   await beginNewCluster(node, { clusterId, incarnations });
-  const { promised: _, ...identity } = { ...node.identity, clusterId };
+  // The replicas may come from survivors that saw a version activated which this node missed.
+  const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
   await writeIdentity(node.path, identity, node.disk);
   await removePlan(node.disk, node.path);
 }

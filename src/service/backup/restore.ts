@@ -1,6 +1,6 @@
 import { type Caller, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { VERSION_4 } from '../../machine/index.js';
+import { FIRST_VERSION } from '../../machine/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorize } from '../auth/authorize.js';
@@ -89,10 +89,8 @@ export class RestoreUseCases {
   }
 
   private async finish(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
-    if (log.needsVersion4)
-      await this.options
-        .view()
-        .cluster?.requireVersion(VERSION_4, 'restoring data written by release a8c31cb, or with features of 0.2.0,');
+    if (log.requiredVersion > FIRST_VERSION)
+      await this.options.view().cluster?.requireVersion(log.requiredVersion, 'restoring the data in this backup');
     await log.finish();
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: true });
   }

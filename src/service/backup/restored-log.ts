@@ -1,12 +1,13 @@
 import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type Seat } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { FIRST_VERSION } from '../../machine/index.js';
 import {
   LEGACY_RULES_END,
   LEGACY_RULES_START,
-  recordNeedsVersion4,
   rulesAfter,
   STREAM_KIND,
-  stateNeedsVersion4,
+  versionRequiredByRecord,
+  versionRequiredByState,
 } from '../../machine/stream/index.js';
 import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
 import {
@@ -43,7 +44,7 @@ export class RestoredLog {
   private readonly options: RestoredLogOptions;
   private readonly pieces: Uint8Array[] = [];
   private pieceBytes = 0;
-  private sawVersion4 = false;
+  private version = FIRST_VERSION;
   private log: OpenLog | undefined;
 
   constructor(options: RestoredLogOptions) {
@@ -53,9 +54,9 @@ export class RestoredLog {
     this.options = options;
   }
 
-  /** Whether the copy holds data that replicas below cluster version 4 would misread. */
-  get needsVersion4(): boolean {
-    return this.sawVersion4;
+  /** The lowest cluster version that can hold the data received so far. */
+  get requiredVersion(): number {
+    return this.version;
   }
 
   async addCheckpoint(piece: Uint8Array): Promise<void> {
@@ -97,7 +98,7 @@ export class RestoredLog {
     const { before, state } = ofCopy('the checkpoint', () => decodeCheckpoint(checkpoint));
     const isWhole = before.index === 0;
     const machine = ofCopy('the checkpoint', () => (isWhole ? STREAM_KIND.initial() : STREAM_KIND.decode(state)));
-    this.sawVersion4 = stateNeedsVersion4(machine);
+    this.version = versionRequiredByState(machine);
     const membership: Membership = {
       voters: [self.actor],
       outgoing: [],
@@ -119,7 +120,8 @@ export class RestoredLog {
       throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
     const record = sealedBehind(log, copied);
     ofCopy(`record ${record.index}`, () => log.machine.apply(record));
-    this.sawVersion4 ||= ofCopy(`record ${record.index}`, () => recordNeedsVersion4(record));
+    const version = ofCopy(`record ${record.index}`, () => versionRequiredByRecord(record));
+    this.version = Math.max(this.version, version);
     log.copied = tailAfter(copied);
     log.tail = tailAfter(record);
     return record;

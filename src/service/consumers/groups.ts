@@ -1,5 +1,6 @@
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import {
   type Delivery,
   ExpiredDeliveries,
@@ -15,7 +16,7 @@ import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall, LeaderUseCase } from '../routing/leader-calls.js';
 import type { Listing } from '../routing/stream-calls.js';
-import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { findStream, type Streams } from '../streams/streams.js';
 import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
 import {
@@ -114,7 +115,12 @@ export class GroupUseCases {
     this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
     const pausing = (name: string, isPaused: boolean): LeaderCall<GroupName, GroupInfo> => {
       const run = onConfirmedLeader((stream, request: GroupName, scope) => setPaused(stream, request, isPaused, scope));
-      return sinceVersion4(options.view, () => 'pausing a consumer group', leader.define({ name, ...MANAGING, run }));
+      return sinceVersion(
+        VERSION_4,
+        options.view,
+        () => 'pausing a consumer group',
+        leader.define({ name, ...MANAGING, run }),
+      );
     };
     this.pause = pausing('groups.pause', true);
     this.resume = pausing('groups.resume', false);
@@ -135,7 +141,8 @@ export class GroupUseCases {
       );
     // An older leader would ignore `copyIds` and unpark every event.
     const defineUnpark = (name: string, isReplay: boolean): LeaderCall<UnparkRequest, number> =>
-      sinceVersion4(
+      sinceVersion(
+        VERSION_4,
         options.view,
         ({ copyIds }) => copyIds && 'selecting parked events by id',
         leader.define({ name, ...MANAGING, groupOf: ({ group }) => group, run: unparking(isReplay) }),

@@ -1,12 +1,13 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import { notOvertaken, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { isPermitted, type Scope } from '../auth/authorize.js';
 import { countOf } from '../read/read-request.js';
 import { Reader, type Reading } from '../read/reading.js';
 import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
-import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { requireIncarnation } from '../streams/streams.js';
 
 export interface ScheduleRequest {
@@ -51,7 +52,12 @@ export class ScheduleUseCases {
         const reader = new Reader(reading, signal ?? new AbortController().signal);
         return await reading.admit(() => answer(stream, request, reader, scope));
       };
-      return sinceVersion4(view, () => 'scheduled delivery', leader.define({ ...terms, isNarrowed: true, run }));
+      return sinceVersion(
+        VERSION_4,
+        view,
+        () => 'scheduled delivery',
+        leader.define({ ...terms, isNarrowed: true, run }),
+      );
     };
     this.list = define({ name: 'schedule.list', action: 'read', isRead: true }, list);
     const asProducer = define({ name: 'schedule.cancel', action: 'append' }, cancel);

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import {
   isWebhook,
   pauseOf,
@@ -16,7 +17,7 @@ import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { countOf } from '../read/read-request.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
-import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import {
   changedSettings,
   countedInfoOf,
@@ -99,7 +100,7 @@ export class WebhookUseCases {
       run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
     ): LeaderCall<Request, Answer> =>
       leader.define({ name: `webhooks.${name}`, action: 'manage', run: onConfirmedLeader(run) });
-    this.create = sinceVersion4<NewWebhook, WebhookWithSecret>(view, newFeatureOf, define('create', create));
+    this.create = sinceVersion<NewWebhook, WebhookWithSecret>(VERSION_4, view, newFeatureOf, define('create', create));
     this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
     this.list = define('list', (stream) =>
       Promise.all(
@@ -109,7 +110,7 @@ export class WebhookUseCases {
           .map(({ name }) => webhookInfoOf(stream, name)),
       ),
     );
-    this.change = sinceVersion4(view, newFeatureOf, define('change', change));
+    this.change = sinceVersion(VERSION_4, view, newFeatureOf, define('change', change));
     this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, true));
     this.resume = define('resume', (stream, { name }: GroupName) => setPaused(stream, name, false));
     this.rotateSecret = define('rotateSecret', rotateSecret);

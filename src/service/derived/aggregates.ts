@@ -1,11 +1,12 @@
 import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import type { Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
 import { endPosition } from '../read/read-position.js';
 import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
-import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { type SnapshotName, snapshotAccess } from './snapshot-access.js';
 
@@ -33,7 +34,7 @@ export class AggregateUseCases {
       caller.meter?.events(1);
       return atLeader(caller, request);
     };
-    this.saveSnapshot = sinceVersion4(view, () => 'an aggregate snapshot', checked);
+    this.saveSnapshot = sinceVersion(VERSION_4, view, () => 'an aggregate snapshot', checked);
   }
 }
 

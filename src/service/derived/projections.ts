@@ -1,12 +1,13 @@
 import { type Action, type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import { VERSION_4 } from '../../machine/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
 import { startPosition } from '../read/read-position.js';
 import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
-import { sinceVersion4, type VersionView } from '../routing/version-gate.js';
+import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 
 /** A projection as the leader sees it: `instance` is empty if the lease has expired. */
@@ -34,7 +35,7 @@ export class ProjectionUseCases {
         return await answer(stream, request, scope, caller);
       };
       const call = leader.define({ name, action, isNarrowed: true, run, ...(action === 'read' && { isRead: true }) });
-      return sinceVersion4(view, () => 'a projection', call);
+      return sinceVersion(VERSION_4, view, () => 'a projection', call);
     };
     this.acquire = define('projections.acquire', 'consume', acquire);
     this.update = define('projections.update', 'consume', update);

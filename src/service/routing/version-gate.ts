@@ -1,4 +1,3 @@
-import { VERSION_4 } from '../../machine/index.js';
 import { requireAnyPermission } from '../auth/authorize.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
 import type { LeaderCall } from './leader-calls.js';
@@ -6,10 +5,11 @@ import type { LeaderCall } from './leader-calls.js';
 export type VersionView = () => Pick<MembersView, 'cluster'>;
 
 /**
- * Rejects a call with UPGRADE_NEEDED until cluster version 4 is active, before it can be forwarded to an older leader.
+ * Rejects a call with UPGRADE_NEEDED until a cluster version is active, before it can be forwarded to an older leader.
  * `featureOf` names the new feature that a request uses, if any.
  */
-export function sinceVersion4<Request, Answer>(
+export function sinceVersion<Request, Answer>(
+  version: number,
   view: VersionView,
   featureOf: (request: Request) => string | undefined,
   call: LeaderCall<Request, Answer>,
@@ -17,7 +17,7 @@ export function sinceVersion4<Request, Answer>(
   return async (caller, request, signal) => {
     requireAnyPermission(caller);
     const feature = featureOf(request);
-    if (feature !== undefined) await requireCluster(view()).requireVersion(VERSION_4, feature);
+    if (feature !== undefined) await requireCluster(view()).requireVersion(version, feature);
     return await call(caller, request, signal);
   };
 }

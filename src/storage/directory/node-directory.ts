@@ -9,7 +9,7 @@ import {
   present,
   type Voucher,
 } from '../../base/index.js';
-import { type Disk, systemCodeOf } from '../disk/index.js';
+import { type Disk, guardedFor, guardedVersionOf, systemCodeOf } from '../disk/index.js';
 import { type DirectoryLock, lockDirectory, nodeDisk } from '../level/index.js';
 import { KnownMembers } from './known-members.js';
 import {
@@ -22,7 +22,6 @@ import {
   readIdentity,
   requireNoPlan,
   startedAgain,
-  VERSION_4_IDENTITY,
   writeIdentity,
 } from './node-files.js';
 import { aloneWithDamage, beginAnew, hasOtherMembers } from './predecessor.js';
@@ -93,7 +92,8 @@ export class NodeDirectory {
   private readonly hasPeers: boolean;
   readonly disk: Disk;
   private current: NodeIdentity;
-  private raising: Promise<void> | undefined;
+  /** Settles when the latest change of the identity has ended. */
+  private changing: Promise<unknown> = Promise.resolve();
 
   /** @internal Use {@link openNodeDirectory}. */
   constructor(
@@ -134,7 +134,7 @@ export class NodeDirectory {
       assert(sameMembers(promised, members), 'the promised set of founding members must not change');
       return;
     }
-    await this.change({ ...this.current, promised: members });
+    await this.change((identity) => ({ ...identity, promised: members }));
   }
 
   /**
@@ -150,26 +150,27 @@ export class NodeDirectory {
     );
     const groups = groupIdsAmong(await this.disk.list(this.groupsPath));
     assert(groups.length > 0, 'Raft groups must be created before joining the cluster');
-    const { predecessor: _, ...identity } = this.current;
-    await this.change({ ...identity, clusterId, stampedBoot: identity.bootCounter });
+    await this.change(({ predecessor: _, ...identity }) => ({
+      ...identity,
+      clusterId,
+      stampedBoot: identity.bootCounter,
+    }));
   }
 
   /** Durably notes that this start has written its number into the hard state of every group. */
   async noteStamped(): Promise<void> {
     if (this.current.clusterId === undefined) return;
-    await this.change({ ...this.current, stampedBoot: this.current.bootCounter });
+    await this.change((identity) => ({ ...identity, stampedBoot: identity.bootCounter }));
   }
 
-  /** Whether the directory may hold data of cluster version 4. */
-  get needsVersion4(): boolean {
-    return this.current.format === VERSION_4_IDENTITY;
+  /** Releases that do not support this cluster version are locked out, so the directory may hold its data. */
+  get requiredVersion(): number {
+    return guardedVersionOf(this.current);
   }
 
-  /** Durably locks out releases that do not know cluster version 4. */
-  async noteVersion4(): Promise<void> {
-    if (this.needsVersion4) return;
-    this.raising ??= this.change({ ...this.current, format: VERSION_4_IDENTITY });
-    await this.raising;
+  /** Durably locks out the releases that do not support a cluster version. */
+  async noteVersion(version: number): Promise<void> {
+    if (version > this.requiredVersion) await this.change((identity) => guardedFor(identity, version));
   }
 
   /** Who the members are, as far as this node knows: see {@link KnownMembers.follow}. */
@@ -188,24 +189,30 @@ export class NodeDirectory {
    * now. Throws where there is nobody else, and then changes nothing.
    */
   async beginAnew(why: FlotillaError): Promise<string | undefined> {
-    await this.raising;
+    await this.changing;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
     const begun = await beginAnew(this.path, former, why.message);
     if (begun === undefined) throw found.clusterId === undefined ? why : aloneWithDamage(why, this.path);
-    await this.change(startedAgain(begun.identity));
+    await this.change(() => startedAgain(begun.identity));
     return begun.aside;
   }
 
   /** Gives the folder free for another process. */
   async close(): Promise<void> {
-    await Promise.allSettled([this.raising, this.known.settled]);
+    await Promise.allSettled([this.changing, this.known.settled]);
     await this.lock?.release();
   }
 
-  private async change(identity: NodeIdentity): Promise<void> {
-    await writeIdentity(this.path, identity, this.disk);
-    this.current = identity;
+  /** Changes run one at a time, so that none of them overwrites a raised format. */
+  private change(update: (identity: NodeIdentity) => NodeIdentity): Promise<void> {
+    const changed = this.changing.then(async () => {
+      const identity = update(this.current);
+      if (identity !== this.current) await writeIdentity(this.path, identity, this.disk);
+      this.current = identity;
+    });
+    this.changing = changed.catch(() => undefined);
+    return changed;
   }
 }
 

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
 import { NodeKey } from '../../wire/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
@@ -22,15 +22,9 @@ export interface Predecessor {
   readonly reason: string;
 }
 
-/**
- * The identity format of a directory that may hold data of cluster version 4. Every release reads the identity first,
- * so releases before 0.2.0 refuse such a directory without changing it.
- */
-export const VERSION_4_IDENTITY = 2;
-
 /** Who a data directory is. */
 export interface NodeIdentity {
-  /** Default: 1. */
+  /** Locks out older releases; see `guardFormatOf`. Default: 1. */
   readonly format?: number;
   /** Present if release a8c31cb created the directory. Its `instance` is then random instead of a fingerprint. */
   readonly migration?: 'started' | 'finished';
@@ -69,7 +63,7 @@ export function startedAgain(identity: NodeIdentity): NodeIdentity {
 
 /** Undefined where there is none. Throws DATA_LOSS where it is damaged, FOREIGN_NODE where its format is another. */
 export async function readIdentity(nodePath: string, disk: Disk = nodeDisk): Promise<NodeIdentity | undefined> {
-  return readCheckedFile<NodeIdentity>(disk, identityPath(nodePath), VERSION_4_IDENTITY);
+  return readCheckedFile<NodeIdentity>(disk, identityPath(nodePath), NEWEST_GUARD_FORMAT);
 }
 
 /** Durable when it resolves; a crash leaves the one before or this one. */

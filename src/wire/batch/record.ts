@@ -13,7 +13,7 @@ import {
   writeUint64,
 } from '../../base/index.js';
 import { readBatch, type StoredBatch, savedBytesIn } from '../../event/index.js';
-import { type RecordKind, recordKindOf, traitsOf } from '../../machine/index.js';
+import { type RecordKind, recordKindOf, traitsOf, VERSION_4, VERSION_5 } from '../../machine/index.js';
 import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js';
 
 /**
@@ -298,11 +298,17 @@ export interface Checkpoint extends LogOrigin {
 }
 
 /**
- * All three have the same keys. Release a8c31cb reads only `legacy`, and ad8c9e0 only `plain`. `migrated` precedes
- * records of a8c31cb in a restore, so that a node of ad8c9e0 refuses them instead of misreading them.
+ * All formats have the same keys. Release a8c31cb reads only `legacy`, and ad8c9e0 only `plain`. The others precede the
+ * records in a restore, so that a node without that cluster version refuses them instead of misreading them.
  */
-export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, migrated: 3 } as const;
+export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4 } as const;
 const LINE_END = 0x0a;
+
+/** The format in which to send the checkpoint of a backup that requires a cluster version. */
+export function checkpointFormatOf(version: number): number {
+  if (version >= VERSION_5) return CHECKPOINT_FORMATS.version5;
+  return version >= VERSION_4 ? CHECKPOINT_FORMATS.version4 : CHECKPOINT_FORMATS.plain;
+}
 
 /** One line of JSON, then the state. The code that keeps or sends the bytes adds a checksum. */
 export function encodeCheckpoint(
@@ -322,6 +328,6 @@ export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
     return { ...origin, state: bytes.subarray(lineEnd + 1) };
   throw new FlotillaError(
     'FOREIGN_NODE',
-    `a snapshot has format ${String(format)}; this version reads formats 1 to 3: use a newer Flotilla`,
+    `a snapshot has format ${String(format)}; this version reads formats 1 to 4: use a newer Flotilla`,
   );
 }

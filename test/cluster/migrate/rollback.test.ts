@@ -24,8 +24,8 @@ test(
     await killAll(cluster);
     await start(cluster, 'current');
     await node.kill();
-    await assertRefused(cluster, 'a8c31cb', node, /identity has format 2/);
-    await assertRefused(cluster, 'ad8c9e0', node, /identity has format 2/);
+    await assertRefused(cluster, 'a8c31cb', node, /identity has format 3/);
+    await assertRefused(cluster, 'ad8c9e0', node, /identity has format 3/);
     await start(cluster, 'current', [node]);
     assert.deepEqual(await cluster.equalDumps(), events);
   }),
@@ -85,6 +85,6 @@ test(
     await start(cluster, 'current');
     await versionActive(two, 4);
     await two.kill('SIGTERM');
-    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 2/);
+    await assertRefused(cluster, 'ad8c9e0', two, /identity has format 3/);
   }),
 );

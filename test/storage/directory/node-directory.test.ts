@@ -177,9 +177,9 @@ test('a damaged identity is refused', async (t) => {
 
 test('an identity of a newer format is refused', async (t) => {
   const dir = await formed(t);
-  const line = '{"format":3,"actor":1}';
+  const line = '{"format":4,"actor":1}';
   await writeFile(join(dir, 'node-1', 'identity'), `${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`);
-  await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /has format 3; this version reads formats 1 to 2/ });
+  await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /has format 4; this version reads formats 1 to 3/ });
 });
 
 test('an identity without its data, and data without its identity, are refused', async (t) => {

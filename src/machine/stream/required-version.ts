@@ -1,0 +1,45 @@
+import { progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
+import { FIRST_VERSION, traitsOf, VERSION_4 } from '../record-kinds.js';
+import type { CommittedRecord } from '../state-machine.js';
+import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
+import { marksLegacyRange } from './legacy/index.js';
+import type { StreamMachine } from './stream-machine.js';
+import type { Webhook } from './webhooks.js';
+
+/*
+ * Backups and restores use these functions to keep data away from releases that would reject or misread it. When a
+ * released record kind or the stream state gains a field, test for it here, ahead of the tests for lower versions.
+ */
+
+/** The lowest cluster version that can apply a record. */
+export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | 'payload'>): number {
+  const { kind, payload } = record;
+  if (kind === 'events') return versionRequiredByBatch(payload);
+  if (kind === 'group') return versionRequiredByGroupChange(payload);
+  return marksLegacyRange(record) ? VERSION_4 : traitsOf(kind).since;
+}
+
+/** The lowest cluster version that can load the state in a checkpoint. */
+export function versionRequiredByState({ isLegacy, groups, schedule, projections }: StreamMachine): number {
+  let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
+  for (const { deferred, isPaused, webhook } of groups.all()) {
+    const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;
+    version = Math.max(version, ofGroup, versionRequiredByWebhook(webhook));
+  }
+  return version;
+}
+
+function versionRequiredByBatch(payload: Uint8Array): number {
+  if (savedBytesIn(payload) > 0 || schedulePartsIn(payload).length > 0) return VERSION_4;
+  return progressIn(payload).some((body) => decodeProgress(body).deferred !== undefined) ? VERSION_4 : FIRST_VERSION;
+}
+
+function versionRequiredByGroupChange(payload: Uint8Array): number {
+  const change = decodeGroupChange(payload);
+  const ofWebhook = 'webhook' in change ? versionRequiredByWebhook(change.webhook) : FIRST_VERSION;
+  return Math.max(ofWebhook, 'isPaused' in change ? VERSION_4 : FIRST_VERSION);
+}
+
+function versionRequiredByWebhook({ headers, uniqueIds }: Partial<Webhook> = {}): number {
+  return headers !== undefined || uniqueIds !== undefined ? VERSION_4 : FIRST_VERSION;
+}

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BATCH_HEADER_BYTES, PROGRESS_FLAG } from '../../../src/event/index.js';
+import { encodeContent } from '../../../src/machine/content.js';
+import { FIRST_VERSION, VERSION_4 } from '../../../src/machine/index.js';
+import { versionRequiredByRecord } from '../../../src/machine/stream/index.js';
+
+function progress(content: object): Uint8Array {
+  const body = encodeContent(content);
+  const header = Buffer.alloc(BATCH_HEADER_BYTES);
+  header.writeUInt8(PROGRESS_FLAG, 1);
+  header.writeUInt32LE(body.byteLength, 44);
+  return Buffer.concat([header, body]);
+}
+
+test('only records with fields unknown to ad8c9e0 need version 4', () => {
+  const change = { action: 'set', name: 'billing' };
+  assert.equal(versionRequiredByRecord({ kind: 'group', payload: encodeContent(change) }), FIRST_VERSION);
+  assert.equal(
+    versionRequiredByRecord({ kind: 'group', payload: encodeContent({ ...change, isPaused: true }) }),
+    VERSION_4,
+  );
+  const webhooks = [{ timeoutMs: 1 }, { headers: { a: 'b' } }, { uniqueIds: true }];
+  assert.deepEqual(
+    webhooks.map((webhook) =>
+      versionRequiredByRecord({ kind: 'group', payload: encodeContent({ ...change, webhook }) }),
+    ),
+    [FIRST_VERSION, VERSION_4, VERSION_4],
+  );
+  assert.equal(versionRequiredByRecord({ kind: 'events', payload: progress({ position: 1 }) }), FIRST_VERSION);
+  assert.equal(versionRequiredByRecord({ kind: 'events', payload: progress({ deferred: [['/a', 1]] }) }), VERSION_4);
+});
