@@ -41,6 +41,8 @@ export interface StorageOptions {
   readonly disk?: Disk;
   /** A segment that holds more is sealed and the next one begun. Default: `defaultSegmentBytes()`. */
   readonly segmentBytes?: number;
+  /** How many Raft groups must write at once for the journal to be used. Default: 3. */
+  readonly sharingGroups?: number | undefined;
   /** Whether the disk has space for what can wait. Default: it has. */
   readonly isDiskOk?: () => boolean;
   /** Whether so many bytes fit, and leave the ballast alone, which the next start needs. Default: they do. */
@@ -101,6 +103,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     machines,
     disk = nodeDisk,
     segmentBytes = defaultSegmentBytes(),
+    sharingGroups,
     isDiskOk = () => true,
     hasSpaceFor = () => true,
     spareBytes = () => Number.POSITIVE_INFINITY,
@@ -136,7 +139,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     const { stores } = this;
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
-    this.writer = new Writer({ ...writing, writeBuffers });
+    this.writer = new Writer({ ...writing, writeBuffers, sharingGroups });
     const { settings, going, notes: held, writer } = this;
     this.quarantine = new Quarantine({
       policy,

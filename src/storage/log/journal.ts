@@ -36,6 +36,8 @@ interface Draining {
 export interface JournalOptions extends JournalFileOptions {
   /** Whether the disk has space for writing something twice. */
   readonly isDiskOk: () => boolean;
+  /** How many groups must write at once to share the fsync. The simulator, which has only two, lowers it. */
+  readonly sharingGroups?: number | undefined;
   /** It has begun to drain by itself: {@link Journal.write} is to be called, also with nothing to write. */
   readonly onDraining: () => void;
 }
@@ -143,14 +145,15 @@ export class Journal {
   /** A large write has enough to fill an fsync of its own, and would be written twice. */
   private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
     const { areManyBusy } = this;
-    const areEnough = areManyBusy || writes.length >= SHARING_GROUPS;
+    const { sharingGroups = SHARING_GROUPS } = this.options;
+    const areEnough = areManyBusy || writes.length >= sharingGroups;
     if (!areEnough || this.isDraining || !this.options.isDiskOk()) return new Set();
     const batches = writes.filter(
       ({ store, write }) => store.onlyAppends(write) && bytesOf([write]) <= LIMITS.journaledBatchBytes,
     );
     if (areManyBusy || batches.length >= MANY_GROUPS) return new Set(batches);
     const small = batches.filter(({ write }) => bytesOf([write]) <= LIMITS.journaledWriteBytes);
-    return new Set(small.length < SHARING_GROUPS ? [] : small);
+    return new Set(small.length < sharingGroups ? [] : small);
   }
 
   private async append(writes: readonly StoreWrite[]): Promise<void> {
