@@ -88,6 +88,8 @@ export interface Caller {
   readonly permissions: readonly Permission[];
   /** The authenticated account. Absent for the cluster key and for anonymous callers. */
   readonly account?: Account;
+  /** Identifies the account in stored state. Unlike `account`, it is forwarded with a call. */
+  readonly accountRef?: string;
   /** When the token or rotated secret expires, in Unix milliseconds. Absent if it does not expire. */
   readonly expiresMs?: number;
   /** The account's rate limits, which replace the node's per-caller limits. */

@@ -10,7 +10,7 @@ const NOTHING = new Uint8Array(0);
 const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BACK', 'REMOVED', 'SHUTTING_DOWN']);
 
 /** What a client asks of a node that can't answer it, and who the client is. */
-export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal'> {
+export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal' | 'accountRef'> {
   readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
   /** Plain data, as is all that is said later. */
   readonly request: unknown;

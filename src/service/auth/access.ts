@@ -100,6 +100,7 @@ export class AccessUseCases {
   private readonly createUserAtLeader: LeaderCall<OfNoStream & Omit<User, 'createdMs'>, User>;
   private readonly setPasswordAtLeader: LeaderCall<OfNoStream & NewPassword, void>;
   private readonly deleteUserAtLeader: LeaderCall<Named, void>;
+  private lastCreatedMs = 0;
 
   constructor({ view, leader, passwords, logIn }: AccessOptions) {
     this.view = view;
@@ -119,7 +120,7 @@ export class AccessUseCases {
         },
       });
     this.createKeyAtLeader = atLeader('createApiKey', async (cluster, { name, hash, permissions, rateLimits = [] }) => {
-      const apiKey = { name, hash, permissions, rateLimits, createdMs: Date.now() };
+      const apiKey = { name, hash, permissions, rateLimits, createdMs: this.creationTime() };
       await cluster.createApiKey(apiKey);
       return apiKey;
     });
@@ -127,7 +128,7 @@ export class AccessUseCases {
     this.revokeKeyAtLeader = atLeader('revokeApiKey', (cluster, { name }) => cluster.revokeApiKey(name));
     this.createUserAtLeader = atLeader('createUser', async (cluster, request) => {
       const { name, passwordHash, permissions, rateLimits = [] } = request;
-      const user = { name, passwordHash, permissions, rateLimits, createdMs: Date.now() };
+      const user = { name, passwordHash, permissions, rateLimits, createdMs: this.creationTime() };
       await cluster.createUser(user);
       return user;
     });
@@ -235,6 +236,12 @@ export class AccessUseCases {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
     await this.deleteUserAtLeader(caller, { name });
+  }
+
+  /** Never repeats, because it distinguishes an account from an earlier one with the same name. */
+  private creationTime(): number {
+    this.lastCreatedMs = Math.max(Date.now(), this.lastCreatedMs + 1);
+    return this.lastCreatedMs;
   }
 
   private async hashed(password: string, field = 'password'): Promise<string> {

@@ -9,6 +9,7 @@ import {
 } from '../../base/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import type { TokenKeys } from '../../security/index.js';
+import { refOfKey, refOfUser } from './account-ref.js';
 
 /** What a caller shows of itself, by whichever door. */
 export interface Credentials {
@@ -63,16 +64,17 @@ export function hashOf(secret: string): string {
 }
 
 /** Somebody that has shown the password of a user. */
-export function loggedIn({ name, permissions, rateLimits = [], passwordHash }: User): Caller {
+export function loggedIn(user: User): Caller {
+  const { name, permissions, rateLimits = [], passwordHash } = user;
   const account = { kind: 'user', name, fingerprint: hashOf(passwordHash) } as const;
-  return { principal: `user ${name}`, permissions, rateLimits, account };
+  return { principal: `user ${name}`, permissions, rateLimits, account, accountRef: refOfUser(user) };
 }
 
 /** Undefined unless the key has a secret with this fingerprint that is still good. */
 function holderOfKey(apiKey: ApiKey, fingerprint: string): Caller | undefined {
   const { name, permissions, rateLimits = [], hash, previous } = apiKey;
   const account = { kind: 'key', name, fingerprint } as const;
-  const holder = { principal: `API key ${name}`, permissions, rateLimits, account };
+  const holder = { principal: `API key ${name}`, permissions, rateLimits, account, accountRef: refOfKey(apiKey) };
   if (fingerprint === hashOf(hash)) return holder;
   const earlier = previous?.find((each) => fingerprint === hashOf(each.hash) && Date.now() < each.untilMs);
   return earlier && { ...holder, expiresMs: earlier.untilMs };

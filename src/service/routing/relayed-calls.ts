@@ -59,11 +59,12 @@ export class RelayedCalls {
 
   /** Answers a call that another node has passed on. */
   async answer(relay: InboundRelay): Promise<void> {
-    const { name, principal, permissions } = relay.call;
+    const { name, principal, permissions, accountRef } = relay.call;
     const answering = this.answering.get(name);
     if (answering === undefined)
       throw new FlotillaError('UPGRADE_NEEDED', `the leader does not support ${JSON.stringify(name)}: upgrade it`);
-    await answering.answer({ principal, permissions: permissions.map(knownPermission), via: relay.from }, relay);
+    const caller = { principal, permissions: permissions.map(knownPermission), via: relay.from };
+    await answering.answer(accountRef === undefined ? caller : { accountRef, ...caller }, relay);
   }
 
   /** One question and one answer. */
@@ -84,8 +85,9 @@ export class RelayedCalls {
       const message = `this node is forwarding too many calls (its limit is ${limit}); use the leader`;
       throw new FlotillaError('TOO_MANY_REQUESTS', message, { leader: this.relay.addressOf(to) });
     }
-    const { principal, permissions } = caller;
-    const relay = this.relay.open(to, { ...call, principal, permissions: permissions.map(permissionToProto) }, options);
+    const { principal, accountRef } = caller;
+    const permissions = caller.permissions.map(permissionToProto);
+    const relay = this.relay.open(to, { ...call, principal, permissions, ...(accountRef && { accountRef }) }, options);
     this.passedOn[kind]++;
     let unsentBytes = 0;
     let isOver = false;

@@ -219,6 +219,7 @@ export interface RelayedCall {
   principal: string;
   permissions: Permission[];
   request: Uint8Array;
+  accountRef?: string | undefined;
 }
 
 export interface RelayResponse {
@@ -2476,7 +2477,7 @@ export const RelayRequest: MessageFns<RelayRequest> = {
 };
 
 function createBaseRelayedCall(): RelayedCall {
-  return { name: "", principal: "", permissions: [], request: new Uint8Array(0) };
+  return { name: "", principal: "", permissions: [], request: new Uint8Array(0), accountRef: undefined };
 }
 
 export const RelayedCall: MessageFns<RelayedCall> = {
@@ -2492,6 +2493,9 @@ export const RelayedCall: MessageFns<RelayedCall> = {
     }
     if (message.request.length !== 0) {
       writer.uint32(34).bytes(message.request);
+    }
+    if (message.accountRef !== undefined) {
+      writer.uint32(42).string(message.accountRef);
     }
     return writer;
   },
@@ -2539,6 +2543,14 @@ export const RelayedCall: MessageFns<RelayedCall> = {
             }
 
             message.request = reader.bytes();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.accountRef = reader.string();
             continue;
           }
         }

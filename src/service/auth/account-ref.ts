@@ -1,0 +1,72 @@
+import { createHash } from 'node:crypto';
+import type { Account, Caller } from '../../base/index.js';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
+
+/**
+ * Identifies an account in replicated state and between nodes, as short ASCII text without secrets:
+ * `key:NAME:CREATED`, `user:NAME:CREATED:PASSWORD` or {@link CLUSTER_ACCOUNT}.
+ *
+ * Tokens and rotated secrets have the reference of their account. An account that is recreated under the same name has
+ * another one, and so does a user after a password change.
+ */
+export type AccountRef = string;
+
+/** Holders of the cluster key, the embedding process, and all callers of an unsecured cluster. It is always valid. */
+export const CLUSTER_ACCOUNT: AccountRef = 'cluster';
+
+const PASSWORD_TAG_LENGTH = 8;
+
+/** Accounts are immutable, and each request needs the reference. */
+const USER_REFS = new WeakMap<User, AccountRef>();
+
+export function refOfKey({ name, createdMs }: ApiKey): AccountRef {
+  return `key:${name}:${createdMs.toString(36)}`;
+}
+
+export function refOfUser(user: User): AccountRef {
+  let ref = USER_REFS.get(user);
+  if (ref === undefined) {
+    // The hash includes a random salt, so the tag cannot be used to guess the password.
+    const tag = createHash('sha256').update(user.passwordHash).digest('base64url').slice(0, PASSWORD_TAG_LENGTH);
+    ref = `user:${user.name}:${user.createdMs.toString(36)}:${tag}`;
+    USER_REFS.set(user, ref);
+  }
+  return ref;
+}
+
+/**
+ * The caller's account, also for a forwarded call. A 0.2.0 node forwards only the principal, which is then looked up
+ * in `accounts`. If it is not found there, the result is never valid.
+ */
+export function accountRefOf({ accountRef, principal }: Caller, accounts: Accounts): AccountRef {
+  if (accountRef !== undefined) return accountRef;
+  const [, label, name] = /^(API key|user) (\S+)$/.exec(principal) ?? [];
+  if (name === undefined) return CLUSTER_ACCOUNT;
+  const kind = label === 'user' ? 'user' : 'key';
+  return currentRef({ kind, name }, accounts) ?? `${kind}:${name}:`;
+}
+
+/**
+ * False once the key is revoked, or the user is deleted or has a new password. It is also false for an account that is
+ * newer than `accounts`, so check against `confirmedAccounts` before doing anything irreversible.
+ */
+export function isValidAccount(ref: AccountRef, accounts: Accounts): boolean {
+  const account = accountOf(ref);
+  return account === undefined ? ref === CLUSTER_ACCOUNT : currentRef(account, accounts) === ref;
+}
+
+/** Undefined for {@link CLUSTER_ACCOUNT}. */
+export function accountOf(ref: AccountRef): Pick<Account, 'kind' | 'name'> | undefined {
+  const [kind, name = ''] = ref.split(':');
+  return kind === 'key' || kind === 'user' ? { kind, name } : undefined;
+}
+
+/** The reference that the account with this name has now, if there is one. */
+export function currentRef({ kind, name }: Pick<Account, 'kind' | 'name'>, accounts: Accounts): AccountRef | undefined {
+  if (kind === 'user') {
+    const user = accountNamed(accounts.users, name);
+    return user && refOfUser(user);
+  }
+  const apiKey = accountNamed(accounts.apiKeys, name);
+  return apiKey && refOfKey(apiKey);
+}

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { unrestricted } from '../../src/base/index.js';
+import {
+  accountOf,
+  accountRefOf,
+  CLUSTER_ACCOUNT,
+  isValidAccount,
+  refOfKey,
+  refOfUser,
+} from '../../src/service/auth/account-ref.js';
+
+const key = { name: 'shop', hash: 'first', permissions: [], createdMs: 1000 };
+const user = { name: 'shop', passwordHash: 'first', permissions: [], createdMs: 1000 };
+const accounts = { apiKeys: [key], users: [user] };
+
+test('a reference to an API key survives a rotation, but not a revocation', () => {
+  const ref = refOfKey(key);
+  assert.deepEqual(accountOf(ref), { kind: 'key', name: 'shop' });
+  assert.equal(isValidAccount(ref, { ...accounts, apiKeys: [{ ...key, hash: 'second' }] }), true);
+  assert.equal(isValidAccount(ref, { ...accounts, apiKeys: [] }), false);
+  assert.equal(isValidAccount(ref, { ...accounts, apiKeys: [{ ...key, createdMs: 1001 }] }), false);
+});
+
+test('a reference to a user ends with a password change or a deletion', () => {
+  const ref = refOfUser(user);
+  assert.equal(isValidAccount(ref, accounts), true);
+  assert.equal(isValidAccount(ref, { ...accounts, users: [{ ...user, passwordHash: 'second' }] }), false);
+  assert.equal(isValidAccount(ref, { ...accounts, users: [] }), false);
+});
+
+test('a call that an older node forwarded is attributed by its principal', () => {
+  const refOf = (principal: string): string => accountRefOf(unrestricted(principal), accounts);
+  assert.equal(refOf('API key shop'), refOfKey(key));
+  assert.equal(refOf('user shop'), refOfUser(user));
+  assert.equal(refOf('the holder of the cluster key'), CLUSTER_ACCOUNT);
+  assert.equal(isValidAccount(refOf('API key gone'), accounts), false);
+  assert.equal(isValidAccount(CLUSTER_ACCOUNT, { apiKeys: [], users: [] }), true);
+});
