@@ -23,6 +23,7 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
 
 /** What TypeScript keeps to its class. */
 const PRIVATE: ReadonlySet<string> = new Set([
+  'access.creationTime',
   'access.hashed',
   'events.submit',
   'restores.begin',
