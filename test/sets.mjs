@@ -60,6 +60,7 @@ export const LONG = [
   'test/cluster/streams/retention.test.ts',
   'test/cluster/produce/schemas.test.ts',
   'test/cluster/faults/silent-leader.test.ts',
+  'test/cluster/faults/stale-journal.test.ts',
   'test/cluster/consume/slow-consumer.test.ts',
   'test/cluster/operations/status-log.test.ts',
   'test/cluster/streams/stream-elsewhere.test.ts',

@@ -101,7 +101,7 @@ async function withStoppedGroup<Result>(
       `group ${group} in ${groupsPath} is quarantined; read it with "flotilla salvage"`,
     );
   // First where it stands, so that damage is told with the path that people know.
-  await readJournal(nodeDisk, groupsPath);
+  await readJournal(nodeDisk, groupsPath, found);
   return await withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
     for (const name of JOURNAL_NAMES)
       if (await isThere(join(groupsPath, name))) await copyFile(join(groupsPath, name), join(mirrorPath, name));

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import type { GroupId, LogIndex } from '../base/index.js';
+import { olderCopyOf } from '../storage/directory/index.js';
 import { type Disk, readSlots } from '../storage/disk/index.js';
 import {
   beginOf,
   hardStatePath,
   type Marker,
   markerPath,
-  olderCopyOf,
   type StoredHardState,
   segmentsPath,
   stagedPath,

@@ -60,7 +60,7 @@ export async function verifyNode(
       if (isUnfinished(name) || isRemoved(name))
         notes.push(`${join(groupsPathOf(path), name)} is left over; the next start removes it`);
     damages.push(...(await quarantinedIn(groupsPathOf(path), names)));
-    const journaled = await verifyJournal(groupsPathOf(path), damages);
+    const journaled = await verifyJournal(groupsPathOf(path), identity, damages);
     const groups: VerifiedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const view = await viewGroup(nodeDisk, join(groupsPathOf(path), String(group)), group, identity?.stampedBoot);
@@ -135,9 +135,13 @@ async function verifyNodeFiles(
 }
 
 /** Resolves with its records, where they can be relied on. */
-async function verifyJournal(groupsPath: string, damages: Damage[]): Promise<JournaledRecords> {
+async function verifyJournal(
+  groupsPath: string,
+  identity: NodeIdentity | undefined,
+  damages: Damage[],
+): Promise<JournaledRecords> {
   try {
-    return await readJournal(nodeDisk, groupsPath);
+    return await readJournal(nodeDisk, groupsPath, identity);
   } catch (error) {
     if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
     const file = journalPath(groupsPath);

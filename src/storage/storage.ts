@@ -139,7 +139,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     const { stores } = this;
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
-    this.writer = new Writer({ ...writing, writeBuffers, sharingGroups });
+    this.writer = new Writer({ ...writing, writeBuffers, sharingGroups, boot: directory.identity.bootCounter });
     const { settings, going, notes: held, writer } = this;
     this.quarantine = new Quarantine({
       policy,
@@ -157,7 +157,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   async openGroups(): Promise<void> {
     const names = await tidyGroupsFolder(this.settings, this.directory.groupsPath);
     const corrupt = await this.quarantine.load(names);
-    await this.writer.journal.recover(names, async (journaled) => {
+    await this.writer.journal.recover(names, this.directory.identity, async (journaled) => {
       const open = (id: GroupId): Promise<unknown> =>
         this.open(id, journaled).catch((error) => (isDamage(error) ? corrupt.set(id, error) : Promise.reject(error)));
       const opening = groupIdsAmong(names).map((id) => corrupt.has(id) || this.opening.run(() => open(id)));

@@ -1,8 +1,9 @@
 import { present } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { olderCopyOf } from '../../storage/directory/index.js';
 import { unlessDamaged } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { olderCopyOf, Tombstones } from '../../storage/log/index.js';
+import { Tombstones } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../wire/index.js';
 import { contentOf } from '../group-view.js';

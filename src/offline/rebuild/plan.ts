@@ -55,7 +55,9 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   await installStaged(node);
   for (const { group, incarnation } of groups) await renewIncarnation(node, group, incarnation);
   const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
-  await beginNewCluster(node, { clusterId, incarnations });
+  // The staged journal has no boot stamp.
+  const { trackedBoot: __, ...untracked } = node.identity;
+  await beginNewCluster({ ...node, identity: untracked }, { clusterId, incarnations });
   // The replicas may come from survivors that saw a version activated which this node missed.
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
   await writeIdentity(node.path, identity, node.disk);

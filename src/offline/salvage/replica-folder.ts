@@ -26,14 +26,16 @@ export interface Sources {
 export async function openReplicaFolder(path: string): Promise<ReplicaFolder> {
   const names = (await isThere(path)) ? await nodeDisk.list(path) : [];
   const journaled = new Map<GroupId, FoundRecord[]>();
-  const intact = await unlessDamaged(readJournal(nodeDisk, path));
+  const isCurrent = path === groupsPathOf(dirname(path));
+  const boots = isCurrent ? await unlessDamaged(readIdentity(dirname(path))) : undefined;
+  const intact = await unlessDamaged(readJournal(nodeDisk, path, boots));
   for (const [group, records] of intact ?? [])
     journaled.set(
       group,
       records.map((record) => ({ record, isIntact: true })),
     );
   if (intact !== undefined) return { path, names, journaled, journal: 'intact' };
-  let { frames, isComplete } = await readJournalRemains(nodeDisk, path);
+  let { frames, isComplete } = await readJournalRemains(nodeDisk, path, boots);
   for (const { entries, isIntact } of frames) {
     const found = entries.map(({ bytes }) => examineRecord(bytes));
     // Unless a corrupt record explains the frame's checksum, one of its group ids may be wrong.

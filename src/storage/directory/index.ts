@@ -1,3 +1,4 @@
+export * from './boot-stamps.js';
 export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';

@@ -11,6 +11,7 @@ import {
 } from '../../base/index.js';
 import { type Disk, guardedFor, guardedVersionOf, systemCodeOf } from '../disk/index.js';
 import { type DirectoryLock, lockDirectory, nodeDisk } from '../level/index.js';
+import { withStamps } from './boot-stamps.js';
 import { KnownMembers } from './known-members.js';
 import {
   groupIdsAmong,
@@ -150,17 +151,13 @@ export class NodeDirectory {
     );
     const groups = groupIdsAmong(await this.disk.list(this.groupsPath));
     assert(groups.length > 0, 'Raft groups must be created before joining the cluster');
-    await this.change(({ predecessor: _, ...identity }) => ({
-      ...identity,
-      clusterId,
-      stampedBoot: identity.bootCounter,
-    }));
+    await this.change(({ predecessor: _, ...identity }) => withStamps({ ...identity, clusterId }));
   }
 
-  /** Durably notes that this start has written its number into the hard state of every group. */
+  /** Durably notes that this start has stamped every file; see boot-stamps.ts. */
   async noteStamped(): Promise<void> {
     if (this.current.clusterId === undefined) return;
-    await this.change((identity) => ({ ...identity, stampedBoot: identity.bootCounter }));
+    await this.change(withStamps);
   }
 
   /** Releases that do not support this cluster version are locked out, so the directory may hold its data. */

@@ -42,6 +42,8 @@ export interface NodeIdentity {
   readonly boots: readonly string[];
   /** The last start that has written its number into the hard state of every group; absent before. */
   readonly stampedBoot?: number;
+  /** Equals `bootCounter` unless a release before 0.3.0 has started since `stampedBoot`, or was that start. */
+  readonly trackedBoot?: number;
   /** The cluster that the node belongs to, 32 hexadecimal digits; absent before it was formed. */
   readonly clusterId?: string;
   /** The founding members that this node has promised to begin with; absent before. */
@@ -58,7 +60,13 @@ export function newIdentity(actor: ActorId): NodeIdentity {
 /** The same node, started once more. */
 export function startedAgain(identity: NodeIdentity): NodeIdentity {
   const boots = [...identity.boots, randomBytes(8).toString('hex')].slice(-LIMITS.bootsRemembered);
-  return { ...identity, bootCounter: identity.bootCounter + 1, boots };
+  const bootCounter = identity.bootCounter + 1;
+  return {
+    ...identity,
+    bootCounter,
+    boots,
+    ...(identity.trackedBoot === identity.bootCounter && { trackedBoot: bootCounter }),
+  };
 }
 
 /** Undefined where there is none. Throws DATA_LOSS where it is damaged, FOREIGN_NODE where its format is another. */

@@ -2,12 +2,12 @@ import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
 import type { NewGroup } from '../../raft-group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
-import type { NodeIdentity } from '../directory/index.js';
+import { type Boots, olderCopyOf } from '../directory/index.js';
 import { isDamage, isRemoved, TwoSlotFile } from '../disk/index.js';
 import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
-import { HardStateFile, olderCopyOf } from './hard-state-file.js';
+import { HardStateFile } from './hard-state-file.js';
 import { JOURNAL_WITNESS, type JournaledRecords } from './journal-file.js';
 import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
@@ -105,7 +105,7 @@ export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: stri
 export async function openGroup(
   directory: string,
   group: GroupId,
-  { bootCounter, stampedBoot }: Pick<NodeIdentity, 'bootCounter' | 'stampedBoot'>,
+  { bootCounter, stampedBoot }: Boots,
   settings: GroupSettings,
   journaled: JournaledRecords = new Map(),
 ): Promise<GroupStore> {

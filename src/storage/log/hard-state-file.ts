@@ -90,12 +90,3 @@ export class HardStateFile {
 export function hardStateOf({ term: ofState, vote }: StoredHardState): HardState {
   return { term: ofState, vote };
 }
-
-/** What is wrong with a hard state that start `boot` opened last, where a later one is known to have opened it. */
-export function olderCopyOf(boot: number, stampedBoot = 0): string | undefined {
-  if (boot >= stampedBoot) return undefined;
-  return (
-    `an outdated copy: it predates boot ${boot + 1} of this node, ` +
-    `but the file was written during boot ${stampedBoot}`
-  );
-}

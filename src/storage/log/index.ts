@@ -11,7 +11,7 @@ export {
   unfinishedPathOf,
 } from './group-files.js';
 export type { GroupStore } from './group-store.js';
-export { hardStateOf, olderCopyOf, type StoredHardState } from './hard-state-file.js';
+export { hardStateOf, type StoredHardState } from './hard-state-file.js';
 export {
   JOURNAL_NAMES,
   type JournaledRecords,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
+import { areStampsRequired, type Boots, olderCopyOf } from '../directory/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
@@ -11,7 +12,7 @@ import { MarkerFile } from './marker-file.js';
  * A node's journal consists of three files beside its groups, which exist only while it is in use:
  *
  *     journal            one frame for each write
- *     journal.marker     the known length of the journal
+ *     journal.marker     the journal's known length, its salt and the boot that wrote it
  *     uses-journal.new   empty; reveals the loss of both other files
  *
  * The marker is created first and removed last, and is reset to 0 before the frames are removed.
@@ -43,6 +44,9 @@ export const journalMarkerPath = (groupsPath: string): string => join(groupsPath
 
 export interface JournalMarker {
   readonly bytes: number;
+  /** Releases before 0.3.0 write neither the salt nor the boot. */
+  readonly salt?: number;
+  readonly boot?: number;
 }
 
 export interface JournalEntry {
@@ -56,6 +60,8 @@ export type JournaledRecords = ReadonlyMap<GroupId, readonly LogRecord[]>;
 
 export interface JournalFileOptions extends Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'> {
   readonly groupsPath: string;
+  /** The number of the node's current start. */
+  readonly boot: number;
 }
 
 /** The files of a journal. One write at a time. */
@@ -65,7 +71,7 @@ export class JournalFile {
   private readonly records: DiskFile;
   private readonly openedMs: number;
   private bytes = 0;
-  private salt = newSalt();
+  private salt: number;
   /** Serves all frames: new buffers would make V8 collect its whole heap more often. */
   private buffer = Buffer.alloc(0);
 
@@ -73,6 +79,7 @@ export class JournalFile {
     this.options = options;
     this.marker = new MarkerFile(marker, options);
     this.records = records;
+    this.salt = marker.current.salt ?? newSalt();
     this.openedMs = options.clock.nowMs();
   }
 
@@ -82,8 +89,8 @@ export class JournalFile {
   }
 
   static async create(options: JournalFileOptions): Promise<JournalFile> {
-    const { disk, groupsPath } = options;
-    await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(groupsPath), { bytes: 0 });
+    const { disk, groupsPath, boot } = options;
+    await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(groupsPath), { bytes: 0, salt: newSalt(), boot });
     await disk.syncDirectory(groupsPath);
     const names = [RECORDS_NAME, JOURNAL_WITNESS];
     await Promise.all(names.map((name) => disk.writeFile(join(groupsPath, name), new Uint8Array(0))));
@@ -114,7 +121,7 @@ export class JournalFile {
     this.records.write(frame, this.bytes);
     await this.records.sync();
     this.bytes += frame.byteLength;
-    this.marker.note({ bytes: this.bytes });
+    this.marker.note({ bytes: this.bytes, salt: this.salt, boot: this.options.boot });
   }
 
   /**
@@ -122,18 +129,18 @@ export class JournalFile {
    * holds must be in the segments.
    */
   async rewind(): Promise<void> {
-    await this.marker.writeBoth({ bytes: 0 });
+    this.salt = newSalt();
+    await this.marker.writeBoth({ bytes: 0, salt: this.salt, boot: this.options.boot });
     // Durably, as in a removal.
     this.records.write(new Uint8Array(FRAME_HEADER_BYTES), 0);
     await this.records.sync();
     this.bytes = 0;
-    this.salt = newSalt();
   }
 
   /** All that it holds must be in the segments. */
   async remove(): Promise<void> {
     try {
-      await this.marker.writeBoth({ bytes: 0 });
+      await this.marker.writeBoth({ ...this.marker.current, bytes: 0 });
     } finally {
       await this.close();
     }
@@ -158,25 +165,40 @@ export async function writeJournal(disk: Disk, folder: string, journaled: Journa
   const entries = [...journaled].flatMap(([group, records]) => records.map(({ bytes }) => ({ group, bytes })));
   if (entries.length === 0) return;
   const frame = Buffer.alloc(frameBytesOf(entries));
-  fillFrame(frame, newSalt(), entries);
+  const salt = newSalt();
+  fillFrame(frame, salt, entries);
   await disk.writeFile(journalPath(folder), frame);
-  await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(folder), { bytes: frame.byteLength });
+  await TwoSlotFile.create<JournalMarker>(disk, journalMarkerPath(folder), { bytes: frame.byteLength, salt });
   await disk.syncDirectory(folder);
 }
 
 /**
  * What a node's journal holds; it changes nothing. A frame that is not whole is where a crash came, unless the marker
- * knows better: then it throws DATA_LOSS.
+ * knows better: then it throws DATA_LOSS. So it does if the journal is not the marker's, or the marker predates the
+ * last start in `boots`.
  */
-export async function readJournal(disk: Disk, groupsPath: string): Promise<JournaledRecords> {
+export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots): Promise<JournaledRecords> {
   const [path, markerPath] = [journalPath(groupsPath), journalMarkerPath(groupsPath)];
   const content = (await disk.readFile(path)) ?? new Uint8Array(0);
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;
   if (marker === undefined && content.byteLength > 0)
     throw new FlotillaError('DATA_LOSS', `${markerPath} is missing or corrupt: the journal may have lost its end`);
-  if (marker === undefined && (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined)
+  const wasInUse = (await disk.readFile(join(groupsPath, JOURNAL_WITNESS))) !== undefined;
+  if (marker === undefined && wasInUse)
     throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
   const found = new Map<GroupId, LogRecord[]>();
+  // The removal of the marker is not fsynced, so an empty one can outlast later starts.
+  if (marker === undefined || (marker.bytes === 0 && content.byteLength === 0 && !wasInUse)) return found;
+  const older = olderJournalOf(marker, boots);
+  if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath} is ${older}`);
+  if (frameAt(content, 0) !== undefined && !hasSaltOf(marker, content, 0)) {
+    // A rewind changes the marker first, once every record is in its segment.
+    if (marker.bytes === 0) return found;
+    throw new FlotillaError(
+      'DATA_LOSS',
+      `${path} is not the journal that its marker describes: one of the two is an outdated copy`,
+    );
+  }
   let offset = 0;
   for (let frame = frameAt(content, 0); frame !== undefined; frame = frameAt(content, offset)) {
     for (const { group, bytes } of entriesOf(frame)) {
@@ -185,11 +207,20 @@ export async function readJournal(disk: Disk, groupsPath: string): Promise<Journ
     }
     offset += FRAME_HEADER_BYTES + frame.byteLength;
   }
-  if (marker === undefined || offset >= marker.bytes) return found;
+  if (offset >= marker.bytes) return found;
   throw new FlotillaError(
     'DATA_LOSS',
     `${path} is missing or corrupt from byte ${offset}; its marker records a size of ${marker.bytes} bytes`,
   );
+}
+
+/** Every start removes the journal, so one from an earlier boot has been put back, possibly over a later one. */
+export function olderJournalOf({ boot }: JournalMarker, boots: Boots | undefined): string | undefined {
+  return boot === undefined && !areStampsRequired(boots) ? undefined : olderCopyOf(boot ?? 0, boots?.stampedBoot);
+}
+
+export function hasSaltOf({ salt }: JournalMarker, content: Uint8Array, frameOffset: number): boolean {
+  return salt === undefined || salt === viewOf(content).getUint32(frameOffset + 8, true);
 }
 
 /** Those of a group's journaled records that its segments lack. Throws DATA_LOSS where they do not continue these. */

@@ -1,14 +1,17 @@
 import { viewOf } from '../../base/index.js';
+import type { Boots } from '../directory/index.js';
 import { type Disk, readSlots } from '../disk/index.js';
 import {
   ENTRY_HEADER_BYTES,
   entriesOf,
   FRAME_HEADER_BYTES,
   frameAt,
+  hasSaltOf,
   type JournalEntry,
   type JournalMarker,
   journalMarkerPath,
   journalPath,
+  olderJournalOf,
 } from './journal-file.js';
 
 /** The readable parts of a corrupt journal. */
@@ -20,9 +23,11 @@ export interface JournalRemains {
 }
 
 /** Reads a journal past its corrupt frames, without changing it. */
-export async function readJournalRemains(disk: Disk, groupsPath: string): Promise<JournalRemains> {
+export async function readJournalRemains(disk: Disk, groupsPath: string, boots?: Boots): Promise<JournalRemains> {
   const content = (await disk.readFile(journalPath(groupsPath))) ?? new Uint8Array(0);
-  const knownBytes = (await readSlots<JournalMarker>(disk, journalMarkerPath(groupsPath)))?.newest?.bytes;
+  const stored = (await readSlots<JournalMarker>(disk, journalMarkerPath(groupsPath)))?.newest;
+  const marker = stored !== undefined && olderJournalOf(stored, boots) === undefined ? stored : undefined;
+  const knownBytes = marker?.bytes;
   const frames: JournalRemains['frames'][number][] = [];
   let isComplete = knownBytes !== undefined && knownBytes <= content.byteLength;
   // Beyond the known length, only the salt distinguishes current frames from those written before a rewind.
@@ -32,6 +37,7 @@ export async function readJournalRemains(disk: Disk, groupsPath: string): Promis
     const frame = frameAt(content, offset, reference ?? (offset < limit ? offset : 0));
     if (frame !== undefined) {
       frames.push({ entries: [...entriesOf(frame)], isIntact: true });
+      isComplete &&= marker !== undefined && hasSaltOf(marker, content, offset);
       reference ??= offset;
       offset += FRAME_HEADER_BYTES + frame.byteLength;
       continue;

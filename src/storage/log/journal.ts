@@ -1,5 +1,6 @@
 import { type GroupId, LIMITS } from '../../base/index.js';
 import type { Timer } from '../../raft-group/index.js';
+import type { Boots } from '../directory/index.js';
 import type { GroupStore } from './group-store.js';
 import {
   JOURNAL_NAMES,
@@ -76,10 +77,14 @@ export class Journal {
    * Has `replay` append to the groups what their segments lack, and begins empty then. `names`: of the folder of the
    * groups. Throws DATA_LOSS where the journal has lost something.
    */
-  async recover(names: readonly string[], replay: (journaled: JournaledRecords) => Promise<void>): Promise<void> {
+  async recover(
+    names: readonly string[],
+    boots: Boots,
+    replay: (journaled: JournaledRecords) => Promise<void>,
+  ): Promise<void> {
     const { disk, groupsPath } = this.options;
     if (!names.some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
-    const journaled = await readJournal(disk, groupsPath);
+    const journaled = await readJournal(disk, groupsPath, boots);
     // Opening it makes the ballast free the disk space that the replay takes.
     if (journaled.size > 0) this.file = await JournalFile.open(this.options);
     await replay(journaled);

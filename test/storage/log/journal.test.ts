@@ -52,6 +52,12 @@ function journalBytes({ disk }: SimulatedNode): number {
   return file instanceof SimulatedFile ? file.content.byteLength : 0;
 }
 
+function fileAt({ disk }: SimulatedNode, path: string): SimulatedFile {
+  const file = disk.find(path);
+  assert.ok(file instanceof SimulatedFile, path);
+  return file;
+}
+
 test('a hundred groups that append a little share one fsync, and lose nothing in a power cut', async () => {
   const { node, appendToAll, requireWhole } = await started(100);
   await appendToAll();
@@ -210,6 +216,36 @@ test('a start refuses a journal that has lost something, however that came about
     damage(node);
     await assert.rejects(node.until(node.start()), { code: 'DATA_LOSS', message: /journal/ }, what);
   }
+});
+
+test('a start refuses a journal or marker from before the last start, alone or as a pair', async () => {
+  const MARKER = `${RECORDS}.marker`;
+  for (const paths of [[RECORDS], [MARKER], [RECORDS, MARKER]]) {
+    const { node, appendToAll } = await started(3);
+    for (let write = 0; write < 3; write++) await appendToAll();
+    const copies = paths.map((path) => [path, Buffer.from(fileAt(node, path).content)] as const);
+    node.crash(false);
+    await node.until(node.start());
+    await appendToAll();
+    node.crash(false);
+    for (const [path, content] of copies) fileAt(node, path).damage(content);
+    await assert.rejects(
+      node.until(node.start()),
+      { code: 'DATA_LOSS', message: /journal.*outdated copy/ },
+      `${paths}`,
+    );
+  }
+});
+
+test('a start refuses a journal that lost its writes after a rewind', async (context) => {
+  shrinkJournal(context, 5000);
+  const { node, appendToAll } = await started(3);
+  for (let write = 0; write < 4; write++) await appendToAll();
+  const beforeRewind = Buffer.from(fileAt(node, RECORDS).content);
+  for (let write = 0; write < 2; write++) await appendToAll();
+  node.crash(false);
+  fileAt(node, RECORDS).damage(beforeRewind);
+  await assert.rejects(node.until(node.start()), { code: 'DATA_LOSS', message: /not the journal that its marker/ });
 });
 
 /** A group that appends, loses its end, and is removed and made anew, and what a crash may leave of its log. */

@@ -5,14 +5,28 @@ import { MACHINES } from '../../../src/cluster/index.js';
 import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
 import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
+import { startedAgain, withStamps } from '../../../src/storage/directory/index.js';
 import { diskBudget } from '../../../src/storage/disk/index.js';
-import { type LevelStorage, openStorage, type QuarantinePolicy } from '../../../src/storage/index.js';
+import {
+  type LevelStorage,
+  type NodeIdentity,
+  openStorage,
+  type QuarantinePolicy,
+} from '../../../src/storage/index.js';
 import type { LogRecord } from '../../../src/wire/index.js';
 import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
 
 /** A node's storage on a simulated disk, which time passes for only while a test waits. */
 export class SimulatedNode {
   readonly disk: SimulatedDisk;
+  identity: NodeIdentity = {
+    actor: actorId(1),
+    instance: '',
+    secret: '',
+    bootCounter: 0,
+    boots: [],
+    clusterId: CLUSTER,
+  };
   isDiskOk = true;
   /** The budget of open databases from the next start on. Default: unlimited. */
   databases: number | undefined;
@@ -45,12 +59,12 @@ export class SimulatedNode {
         if (this.life === life) run();
       });
     disk.attach(schedule);
-    const identity = { actor: actorId(1), instance: '', secret: '', bootCounter: 1, boots: [], clusterId: CLUSTER };
+    this.identity = startedAgain(this.identity);
     const clock = new HostClock({ queue, schedule, rate: 1, offsetMs: () => 0 });
     const { databases } = this;
     if (databases !== undefined) Object.assign(disk, { budget: diskBudget({ databases, indexFiles: 1 }, clock) });
     this.running = await openStorage({
-      directory: { path: '/', groupsPath: '/groups', identity },
+      directory: { path: '/', groupsPath: '/groups', identity: this.identity },
       clock,
       machines: MACHINES,
       disk,
@@ -58,6 +72,7 @@ export class SimulatedNode {
       quarantine: this.quarantine,
       isDiskOk: () => this.isDiskOk,
     });
+    this.identity = withStamps(this.identity);
   }
 
   crash(isPowerCut: boolean): void {

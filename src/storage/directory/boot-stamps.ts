@@ -1,0 +1,24 @@
+import type { NodeIdentity } from './node-files.js';
+
+/*
+ * Each start writes its boot number into the files whose older versions would look valid, and then records in the
+ * identity that it has done so. A file with a lower number is a copy from before that start.
+ */
+
+export type Boots = Pick<NodeIdentity, 'bootCounter' | 'stampedBoot' | 'trackedBoot'>;
+
+/** The identity after the current start has stamped every file. */
+export function withStamps(identity: NodeIdentity): NodeIdentity {
+  return { ...identity, stampedBoot: identity.bootCounter, trackedBoot: identity.bootCounter };
+}
+
+/** Whether every file must have a stamp. Releases before 0.3.0 stamp only the hard state. */
+export function areStampsRequired(boots: Boots | undefined): boolean {
+  return boots?.trackedBoot !== undefined && boots.trackedBoot === boots.bootCounter;
+}
+
+/** Describes a file that was stamped by `boot` as outdated, or returns undefined if it is current. */
+export function olderCopyOf(boot: number, stampedBoot = 0): string | undefined {
+  if (boot >= stampedBoot) return undefined;
+  return `an outdated copy: it predates boot ${stampedBoot} of this node, and later writes may be lost`;
+}
