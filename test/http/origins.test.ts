@@ -1,8 +1,14 @@
 /** Pages of other servers, as browsers let them call (CORS). */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { afterEach, describe, it } from 'node:test';
 import { FlotillaError, unrestricted } from '../../src/base/index.js';
+import { apiRoutes } from '../../src/http/routes/api-routes.js';
 import { HttpApis } from '../support/clients/http-api.js';
+import { pathLike } from '../support/clients/http-operations.js';
+import { serviceOfNobody } from '../support/fakes/untouchable.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());
@@ -56,5 +62,53 @@ describe('pages of other servers', () => {
         );
       }
     }
+  });
+});
+
+const ROUTES = apiRoutes(serviceOfNobody());
+const WRITES = ROUTES.filter(({ method }) => method !== 'GET');
+
+/** Unlike `fetch`, this can set `Host`. Resolves with the header that a 403 names, or with `accepted`. */
+async function verdict(address: string, method: string, path: string, headers: OutgoingHttpHeaders): Promise<string> {
+  const sent = request(`http://${address}${pathLike(path)}`, { method, headers, agent: false }).end();
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  const body = await text(response);
+  return (response.statusCode === 403 && /"detail":"(origin|host):/.exec(body)?.[1]) || 'accepted';
+}
+
+describe('every route', () => {
+  it('rejects a write from a foreign origin, and audits it', async () => {
+    const address = await apis.serve({}, undefined, [SHOP]);
+    const foreign = ['https://other.example', `${SHOP}:8443`, 'null', '', 'http://127.0.0.1:1', `ftp://${address}`];
+    assert.ok(WRITES.length > 20);
+    for (const { method, path, operation } of WRITES)
+      for (const origin of foreign) {
+        assert.equal(await verdict(address, method, path, { origin }), 'origin', `${method} ${path} from ${origin}`);
+        assert.deepEqual(apis.answered.splice(0), [[`/flotilla.v1.${operation?.call}`, 'PERMISSION_DENIED']]);
+      }
+  });
+
+  it('accepts a write from a program, the console, a listed origin and a reverse proxy', async () => {
+    const address = await apis.serve({}, undefined, [SHOP]);
+    for (const { method, path } of WRITES)
+      for (const headers of [
+        {},
+        { origin: `http://${address}` },
+        { origin: SHOP, 'sec-fetch-site': 'cross-site' },
+        { origin: 'https://proxy', host: 'Proxy:443' },
+        { origin: 'https://proxy.example:8443', 'x-forwarded-host': 'proxy.example:8443, inner.example' },
+        { origin: 'https://proxy.example', 'sec-fetch-site': 'same-origin' },
+      ])
+        assert.equal(await verdict(address, method, path, headers), 'accepted', `${path} ${JSON.stringify(headers)}`);
+  });
+
+  it('rejects a foreign Host, except for the liveness probes', async () => {
+    const address = await apis.serve({});
+    const rebound = { host: 'other.example', origin: 'http://other.example', 'sec-fetch-site': 'same-origin' };
+    const probes = ['/metrics', '/readyz'].map((path) => ({ method: 'GET', path }));
+    for (const { method, path } of [...ROUTES, ...probes])
+      assert.equal(await verdict(address, method, path, rebound), 'host', `${method} ${path}`);
+    for (const path of ['/livez', '/healthz']) assert.equal(await verdict(address, 'GET', path, rebound), 'accepted');
+    for (const { path } of probes) assert.equal(await verdict(address, 'GET', path, {}), 'accepted');
   });
 });

@@ -83,6 +83,8 @@ export interface Route {
   /** As OpenAPI writes it: `/v1/streams/{stream}`. */
   readonly path: string;
   readonly operation?: Operation;
+  /** Its response is constant, so it is served under any `Host`. */
+  readonly isLiveness?: true;
   /** Resolves with nothing where a websocket has had its answers. */
   readonly run: (request: Request) => Promise<Answer | undefined>;
 }

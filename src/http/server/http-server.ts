@@ -190,8 +190,8 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
     }
   };
   return [
-    { method: 'GET', path: '/livez', run: live },
-    { method: 'GET', path: '/healthz', run: live },
+    { method: 'GET', path: '/livez', isLiveness: true, run: live },
+    { method: 'GET', path: '/healthz', isLiveness: true, run: live },
     {
       method: 'GET',
       path: '/readyz',

@@ -1,5 +1,7 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { isIP, type Socket } from 'node:net';
 import { FlotillaError } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
 
 /** How long a browser may remember what it was told of a call beforehand. */
 const REMEMBERED_S = 600;
@@ -32,23 +34,58 @@ export class Origins {
     return true;
   }
 
-  /** Whether a `Host` header names one of the allowed origins, as it does behind a proxy that forwards the header. */
-  hasHost(host = ''): boolean {
-    const name = host.replace(/:\d*$/, '').toLowerCase();
-    return this.named.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name);
-  }
-
-  /**
-   * A browser lets any page open a WebSocket to any server, and only reports the page's origin. A page cannot add
-   * headers to the handshake, so `X-Forwarded-Host` comes from a proxy.
-   */
-  requireForSocket({ origin, host, 'x-forwarded-host': forwarded }: IncomingMessage['headers']): void {
-    const hosts = [host, forwarded?.toString().split(',')[0]?.trim()];
-    const isOwn = origin === undefined || (URL.canParse(origin) && hosts.includes(new URL(origin).host));
-    if (isOwn || this.named.includes(origin)) return;
+  /** Protects the node from other websites. Throws PERMISSION_DENIED. */
+  requireAllowed({ method, headers, socket }: IncomingMessage, isWebSocket: boolean): void {
+    if (isOpenToRebinding(headers.host, socket)) this.requireNamedHost(headers.host);
+    // Browsers hide the response to a cross-origin read, but any page can open a WebSocket or send an empty POST.
+    if (!isWebSocket && (method === 'GET' || method === 'HEAD')) return;
+    const { origin } = headers;
+    if (origin === undefined || this.named.includes(origin) || isOwnOrigin(origin, headers)) return;
     throw new FlotillaError(
       'PERMISSION_DENIED',
-      'origin: cross-origin WebSocket connections must be allowed with --cors-origin',
+      `origin: cross-origin ${isWebSocket ? 'WebSocket connections' : 'requests'} must be allowed with --cors-origin`,
     );
   }
+
+  /** A reverse proxy may forward its own name in `Host`. */
+  private requireNamedHost(host: string | undefined): void {
+    const name = nameOf(host);
+    if (this.named.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name)) return;
+    throw new FlotillaError(
+      'PERMISSION_DENIED',
+      `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address, ` +
+        'or list the origin of a reverse proxy with --cors-origin',
+    );
+  }
+}
+
+/**
+ * A page cannot set `Sec-Fetch-Site`, and can set `X-Forwarded-Host` only after a preflight that it would fail. Either
+ * one identifies the node's own pages behind a proxy that rewrites `Host`.
+ */
+function isOwnOrigin(origin: string, headers: IncomingHttpHeaders): boolean {
+  if (!/^https?:/.test(origin) || !URL.canParse(origin)) return false;
+  if (headers['sec-fetch-site'] === 'same-origin') return true;
+  const { protocol, host } = new URL(origin);
+  const forwarded = headers['x-forwarded-host']?.toString().split(',')[0]?.trim();
+  return [headers.host, forwarded].some((own = '') => {
+    const url = `${protocol}//${own}`;
+    return URL.canParse(url) && new URL(url).host === host;
+  });
+}
+
+const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
+
+/**
+ * With DNS rebinding, a page points its own name at this machine and becomes same-origin, but `Host` still has that
+ * name. A secured node needs no check, because the page has no credential.
+ */
+function isOpenToRebinding(host: string | undefined, socket: Socket): boolean {
+  if ('encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return false;
+  const name = nameOf(host);
+  return name.includes('.') && !name.endsWith('.localhost') && isIP(name) === 0;
+}
+
+function nameOf(host = ''): string {
+  return host.replace(/:\d*$/, '').toLowerCase();
 }

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import {
   type Caller,
   ERRORS,
@@ -9,7 +9,6 @@ import {
   LIMITS,
   NOBODY,
 } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
 import type { Logger } from '../../raft-group/index.js';
 import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
@@ -125,6 +124,15 @@ export class RequestHandler {
       const detail = `method not allowed; use ${methods}`;
       return reply.sendProblem({ status: 405, code: 'INVALID_ARGUMENT', detail }, { Allow: methods });
     }
+    try {
+      if (route.isLiveness !== true) this.origins.requireAllowed(request, accept !== undefined);
+    } catch (error) {
+      const by = { caller: NOBODY, peer: `${socket.remoteAddress}:${socket.remotePort}` };
+      const code = this.fail(error, reply, route.path);
+      if (route.operation !== undefined)
+        this.options.api?.onAnswered(`/flotilla.v1.${route.operation.call}`, by, code, names);
+      return;
+    }
     let decoded: ReturnType<typeof decodeTarget>;
     try {
       checkHeaders(request, Object.keys(route.operation?.headers ?? {}));
@@ -168,8 +176,6 @@ export class RequestHandler {
     let release: (() => void) | undefined;
     this.calls.add(call);
     try {
-      if (!this.origins.hasHost(parts.headers.host)) requireOwnName(parts.headers.host, socket);
-      if (accept !== undefined) this.origins.requireForSocket(parts.headers);
       const caller = this.admit(call, authorizationIn(parts.headers));
       release = this.options.connections.admit(socket, call.kind);
       parts.body.principal = caller.principal;
@@ -299,23 +305,6 @@ const FAILURE: Problem = {
 function authorizationIn({ authorization, ...headers }: Request['headers']): string | undefined {
   const credential = credentialIn(headers['sec-websocket-protocol']);
   return authorization ?? (credential && `Bearer ${credential}`);
-}
-
-const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
-
-/**
- * A web page can have a name of its own lead to this machine, and is then let in to what it finds there as if that were
- * its own server. It can't hide that name. Where there are keys it has none.
- */
-function requireOwnName(host: string | undefined, socket: Socket): void {
-  const name = (host ?? '').replace(/:\d*$/, '').toLowerCase();
-  const isOwn = !name.includes('.') || name.endsWith('.localhost') || isIP(name) !== 0;
-  if (isOwn || 'encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return;
-  throw new FlotillaError(
-    'PERMISSION_DENIED',
-    `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address, ` +
-      'or list the origin of a reverse proxy with --cors-origin',
-  );
 }
 
 const NOWHERE = 'path not found; see /livez, /readyz, /metrics and the API reference at /v1/docs';
