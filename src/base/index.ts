@@ -9,6 +9,7 @@ export * from './connection-limit.js';
 export * from './consecutive.js';
 export * from './descriptor-budget.js';
 export * from './dropping-queue.js';
+export * from './error-record.js';
 export * from './errors.js';
 export * from './finding.js';
 export * from './identifiers.js';

@@ -1,4 +1,12 @@
-import { FlotillaError, invalidArgument, LIMITS, present } from '../base/index.js';
+import {
+  type ErrorRecord,
+  errorFromRecord,
+  errorToRecord,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  present,
+} from '../base/index.js';
 import type { EventLimits } from '../event/index.js';
 import type { LargeRequest, LargeRequests } from '../rpc/index.js';
 import { checkBatch } from '../service/index.js';
@@ -29,14 +37,14 @@ export interface BatchResult {
   readonly request?: AnyBatchRequest;
   readonly taken?: PackedBody | undefined;
   /** An error object would lose its code between threads. */
-  readonly refusal?: Pick<FlotillaError, 'code' | 'message'>;
+  readonly refusal?: ErrorRecord;
 }
 
 /** Decodes a server's large batches through `run`, which calls {@link runBatchTask} on some thread. */
 export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Promise<BatchResult>): LargeRequests {
   const decode = async (large: LargeRequest): Promise<AnyBatchRequest> => {
     const { request, taken, refusal } = await run({ request: large, limits });
-    const error = refusal && new FlotillaError(refusal.code, refusal.message);
+    const error = refusal && errorFromRecord(refusal);
     if (request === undefined) throw present(error, 'decoding returned neither a request nor an error');
     return { taken: error ?? taken, ...request };
   };
@@ -46,11 +54,11 @@ export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Pro
 export function runBatchTask(task: BatchTask): BatchResult {
   try {
     const { taken, ...request } = decodeBatch(task.request, task.limits);
-    if (taken instanceof FlotillaError) return { request, refusal: { code: taken.code, message: taken.message } };
+    if (taken instanceof FlotillaError) return { request, refusal: errorToRecord(taken) };
     return { request, taken };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
-    return { refusal: { code: error.code, message: error.message } };
+    return { refusal: errorToRecord(error) };
   }
 }
 

@@ -2,9 +2,9 @@ import { nextTick } from 'node:process';
 import {
   actorId,
   counter,
+  errorFromRecord,
   FlotillaError,
   type GroupId,
-  isErrorCode,
   LIMITS,
   logIndex,
   present,
@@ -148,9 +148,9 @@ export class OutboundStreams {
       });
       return;
     }
-    const { code = '', message = 'the leader sent an empty response' } = outcome?.value ?? {};
-    // A code of a later version says nothing here, and what is not known is not called a failure.
-    pending.reject(new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message));
+    pending.reject(
+      errorFromRecord(outcome?.value ?? { code: 'OUTCOME_UNKNOWN', message: 'the leader sent an empty response' }),
+    );
   }
 
   /** Passes a client's call on. Of one that lasts two messages may be on their way. */

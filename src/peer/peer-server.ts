@@ -7,6 +7,7 @@ import type { PeerEvents } from '../stream/index.js';
 import {
   clockMessageFromProto,
   conditionsFromProto,
+  failureToProto,
   isAllClocks,
   type PackedBody,
   type PeerMessage,
@@ -255,7 +256,7 @@ async function outcomeOf(proposed: Promise<Proposed>): Promise<ForwardOutcome> {
     return { $case: 'proposed', value: { firstCounter, logIndex: index, term, actorId: actor } };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
-    return { $case: 'failure', value: { code: error.code, message: error.message } };
+    return { $case: 'failure', value: failureToProto(error) };
   }
 }
 

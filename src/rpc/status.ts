@@ -1,6 +1,6 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
-import { ERRORS, type ErrorCode, FlotillaError, isErrorCode } from '../base/index.js';
+import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.js';
 import { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './grpc-internals/index.js';
 
 /** Trailers of a failed call: our stable code, and HOST:PORT of the leader where it is known. */
@@ -117,12 +117,16 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
   const { details, metadata } = failed;
   const told = textOf(metadata, CODE_TRAILER);
   if (told !== undefined && isErrorCode(told))
-    return new FlotillaError(told, details, {
-      cause: failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
-      leader: textOf(metadata, LEADER_TRAILER),
-      retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)) || undefined,
-      hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
-    });
+    return errorFromRecord(
+      {
+        code: told,
+        message: details,
+        leader: textOf(metadata, LEADER_TRAILER),
+        retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)),
+        hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
+      },
+      failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
+    );
   if (!mayHaveBeenSent(failed))
     return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${whyUnconnected(details)}`, {
       cause: failed,

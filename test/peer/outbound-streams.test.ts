@@ -73,6 +73,15 @@ test('the refusal of a forwarded batch comes back with its code and message', as
   });
 });
 
+test('the rejection of a forwarded batch keeps every field of its error', async (context) => {
+  const fields = { leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
+  const { a, two } = await pair(context, {
+    onForward: () => Promise.reject(new FlotillaError('DATA_LOSS', 'quarantined', fields)),
+  });
+  const forwarded = a.links.forward(two.actor, GROUP, { body: bodyOf('x') });
+  await assert.rejects(forwarded, { code: 'DATA_LOSS', message: 'quarantined', uncertain: false, ...fields });
+});
+
 test('a forwarded body that a client could not send is refused', async (context) => {
   let forwarded = 0;
   const { a, two } = await pair(context, {

@@ -1,9 +1,10 @@
 /** Consumer groups as whoever looks after them has them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
+import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import type { MemberStream } from '../../src/service/consumers/group-member.js';
 import { GroupUseCases } from '../../src/service/consumers/groups.js';
+import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.js';
 import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { Intake } from '../../src/service/produce/intake.js';
@@ -21,6 +22,7 @@ const NAMED = { stream: '', name: 'billing' };
 /** The only node of a stream, and what it does for groups. */
 class Node {
   readonly cluster = new TestCluster({ founders: [1], cacheBytes: 400 });
+  readonly intake: Intake;
   private readonly groups: GroupUseCases;
 
   constructor() {
@@ -34,6 +36,7 @@ class Node {
     const metrics = createMetrics();
     metrics.close();
     const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+    this.intake = intake;
     this.groups = new GroupUseCases({
       view: () => ({ cluster: undefined }),
       streams,
@@ -218,6 +221,55 @@ test('a member that reads no answers is held back', async () => {
   await node.does(async (groups) => void groups.consume(ANYBODY, member));
   await node.cluster.advance(100);
   assert.equal(taken, LIMITS.groupMemberEvents);
+});
+
+test("a consumer's response counts towards the node's append limit, and is rejected under overload", async () => {
+  const node = await Node.begin();
+  await node.append('/orders/1', '/orders/2');
+  await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
+  const answers: MemberAnswer[] = [];
+  let send: (request: MemberRequest) => unknown = () => undefined;
+  const member: MemberStream = {
+    address: '',
+    answer: (answer) => void answers.push(answer),
+    receive: async (onRequest) => {
+      send = onRequest;
+      await onRequest({ join: { stream: '', group: NAMED.name }, credit: 2 });
+      await new Promise(() => undefined);
+    },
+  };
+  await node.does(async (groups) => void groups.consume(ANYBODY, member));
+  await node.cluster.advance(100);
+  const [first, second] = answers.flatMap((answer) => (answer.kind === 'deliveries' ? answer.deliveries : []));
+  assert.ok(first !== undefined && second !== undefined);
+  const content = { kind: 'events', events: [{ namespace: '/invoices/1', data: Buffer.alloc(50) }] } as const;
+  const settle = (id: number, batch?: { stream: string; content: typeof content }): unknown =>
+    send({ settlement: { requestId: '1', acknowledged: [id], refused: [], extended: [], batch }, credit: 0 });
+  const outcome = async () => {
+    await node.cluster.advance(100);
+    const answer = answers.splice(0).find(({ kind }) => kind === 'settled');
+    assert.ok(answer?.kind === 'settled');
+    return answer.outcome;
+  };
+  const { window } = node.intake;
+  let commit = (): void => undefined;
+  const backlog = window.track(node.cluster.stream(1), window.limit, new Promise<void>((done) => (commit = done)));
+
+  settle(first.id, { stream: '', content });
+  const rejection = await outcome();
+  assert.ok(rejection instanceof FlotillaError);
+  assert.equal(rejection.code, 'TOO_MANY_REQUESTS');
+  assert.ok(rejection.retryAfterMs !== undefined);
+  settle(second.id);
+  assert.equal(await outcome(), undefined, 'a plain acknowledgement is not limited');
+
+  commit();
+  await backlog;
+  settle(first.id, { stream: '', content });
+  assert.ok(window.used > 50);
+  const receipt = await outcome();
+  assert.ok(receipt !== undefined && 'firstId' in receipt);
+  assert.deepEqual([receipt.firstId.counter, receipt.count, window.used], [3, 1, 0]);
 });
 
 test('a member at a follower is told to join again when that replica goes', async () => {

@@ -9,7 +9,6 @@ import {
   RateMeter,
 } from '../../base/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import type { BatchContent } from '../produce/intake.js';
 
 export interface RateLimitsOptions {
   /** For every caller of this node, and for all of them together. */
@@ -69,21 +68,5 @@ export class RateLimits {
       ...each.map((limit) => ({ name: principal, limit })),
       ...ofNode.filter(({ isGlobal }) => isGlobal).map((limit) => ({ name: 'all callers together', limit })),
     ];
-  }
-}
-
-/** Has the events of a batch count, once for each time that it comes in. Throws TOO_MANY_REQUESTS. */
-export function countEvents({ meter }: Caller, content: BatchContent): void {
-  if (meter !== undefined) meter.events(eventsIn(content));
-}
-
-function eventsIn(content: BatchContent): number {
-  switch (content.kind) {
-    case 'events':
-      return content.events.length;
-    case 'packed':
-      return content.packed.count;
-    case 'checked':
-      return content.body.count;
   }
 }

@@ -1,13 +1,23 @@
-import { type ActorId, type Caller, FlotillaError, invalidArgument, LIMITS, logIndex, term } from '../../base/index.js';
+import {
+  type ActorId,
+  type Caller,
+  type ErrorRecord,
+  errorFromRecord,
+  errorToRecord,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  logIndex,
+  present,
+  term,
+} from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { ExpiredDeliveries, type Seat, type Stream } from '../../stream/index.js';
 import { namespacesFor, type Scope } from '../auth/authorize.js';
-import { countEvents } from '../auth/rate-limits.js';
-import { arrivedBatch, type Intake, type PassedOnBatch, type Receipt } from '../produce/intake.js';
+import { arrivedBatch, countEvents, type Intake, type PassedOnBatch, type Receipt } from '../produce/intake.js';
 import type { Calls } from '../routing/calls.js';
 import { leaderElsewhere } from '../routing/leader-calls.js';
-import { errorFromPlain, type PlainError, plainError } from '../routing/passed-on-sessions.js';
 import { type PassedOn, withoutDoubt } from '../routing/relayed-calls.js';
 import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
@@ -52,7 +62,7 @@ type PassedOnAnswer =
   | {
       readonly kind: 'settled';
       readonly requestId: string;
-      readonly outcome: Receipt | PlainError | undefined;
+      readonly outcome: Receipt | ErrorRecord | undefined;
       readonly expired?: readonly number[];
     };
 
@@ -161,9 +171,9 @@ export class MemberSession {
         this.endWith(new FlotillaError('PERMISSION_DENIED', `group "${group}" has events that the caller may not see`));
         return undefined;
       },
-      ended: ({ code, message }) => {
+      ended: (reason) => {
         const leader = this.options.streams.leaderAddress(stream);
-        this.endWith(new FlotillaError(code, message, { leader }));
+        this.endWith(errorFromRecord({ ...errorToRecord(reason), leader }));
       },
     });
     // The member has left while its group was looked for.
@@ -200,12 +210,16 @@ export class MemberSession {
     { requestId: _, batch, ...settlement }: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { intake, caller } = this.options;
-    if (batch !== undefined) requireSameStream(name || DEFAULT_STREAM, batch.stream);
-    if (batch !== undefined) countEvents(caller, batch.content);
+    if (batch === undefined) {
+      await seat.settle(settlement);
+      return undefined;
+    }
+    requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // It is appended to the group's stream, whichever the empty name stands for elsewhere.
-    const taken = batch && intake.take(caller, { ...batch, stream: name }, stream);
-    const place = await seat.settle({ batch: taken && { takenInBy: caller.via, ...taken }, ...settlement });
-    return taken && place && (await intake.receiptFor(stream, taken.body, place));
+    return await intake.append(caller, { ...batch, stream: name }, stream, async (valid) => {
+      const place = await seat.settle({ batch: { takenInBy: caller.via, ...valid }, ...settlement });
+      return present(place, 'a settlement with a batch has no position');
+    }).receipt;
   }
 
   /** The member is one of the leader's: this node passes on what both sides say. `stream`: where it is here, too. */
@@ -277,7 +291,7 @@ export class MemberSession {
     if (expired !== undefined)
       return this.send({ kind: 'settled', requestId, outcome: new ExpiredDeliveries(expired) });
     if (outcome === undefined || 'code' in outcome)
-      return this.send({ kind: 'settled', requestId, outcome: outcome && errorFromPlain(outcome) });
+      return this.send({ kind: 'settled', requestId, outcome: outcome && errorFromRecord(outcome) });
     void this.settled(answer, async () => {
       await stream?.group.hearCommitted({ index: logIndex(outcome.logIndex), term: term(outcome.term) });
       return outcome;
@@ -335,8 +349,8 @@ function arrivedRequest({ settlement, credit }: PassedOnRequest, relay: InboundR
 function passedOnAnswer(answer: MemberAnswer): PassedOnAnswer {
   if (answer.kind !== 'settled') return answer;
   const { outcome } = answer;
-  if (outcome instanceof ExpiredDeliveries) return { ...answer, outcome: plainError(outcome), expired: outcome.ids };
-  return { ...answer, outcome: outcome instanceof FlotillaError ? plainError(outcome) : outcome };
+  if (outcome instanceof ExpiredDeliveries) return { ...answer, outcome: errorToRecord(outcome), expired: outcome.ids };
+  return { ...answer, outcome: outcome instanceof FlotillaError ? errorToRecord(outcome) : outcome };
 }
 
 /** What answers events goes with their acknowledgements into one log. */

@@ -103,6 +103,28 @@ export function checkBatch(content: BatchContent, limits: EventLimits): PackedBo
   return packBody(events);
 }
 
+/** Charges a batch's events to the caller's rate limit, once per arrival. Throws TOO_MANY_REQUESTS. */
+export function countEvents({ meter }: Caller, content: BatchContent): void {
+  if (meter !== undefined) meter.events(eventsIn(content));
+}
+
+function eventsIn(content: BatchContent): number {
+  switch (content.kind) {
+    case 'events':
+      return content.events.length;
+    case 'packed':
+      return content.packed.count;
+    case 'checked':
+      return content.body.count;
+  }
+}
+
+/** A batch that has been proposed. */
+export interface PendingAppend {
+  readonly body: PackedBody;
+  readonly receipt: Promise<Receipt>;
+}
+
 interface Stoppable {
   stop(error: FlotillaError): void;
 }
@@ -120,6 +142,31 @@ export class Intake {
   constructor({ limits, metrics }: { readonly limits: EventLimits; readonly metrics: Metrics }) {
     this.limits = limits;
     this.metrics = metrics;
+  }
+
+  /**
+   * The sequence of every client append: admit, rate limit, validate, propose, receipt. A rejection before the proposal
+   * is thrown synchronously, so that a session can reject the batches behind it. Admission comes first because a batch
+   * that the node has no room for must not use up the caller's rate limit.
+   *
+   * @param propose Replaces the plain proposal, for a batch that commits together with something else.
+   * @internal
+   */
+  append(
+    caller: Caller,
+    batch: NewBatch,
+    stream: Stream,
+    propose?: (batch: SubmittedBatch) => Promise<Proposed>,
+  ): PendingAppend {
+    this.requireRoom(stream, batch);
+    countEvents(caller, batch.content);
+    const valid = this.take(caller, batch, stream);
+    const { body } = valid;
+    const proposal =
+      propose === undefined
+        ? this.propose(caller, stream, valid)
+        : this.window.track(stream, plainLengthOf(body.body), propose(valid));
+    return { body, receipt: this.receiptFor(stream, body, proposal) };
   }
 
   /**
@@ -175,8 +222,13 @@ export class Intake {
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
 
-  /** A batch that was taken in is durable. */
-  async receiptFor(stream: Stream, { count, body }: PackedBody, place: Proposed): Promise<Receipt> {
+  /** Resolves once the batch is durable. */
+  async receiptFor(
+    stream: Stream,
+    { count, body }: PackedBody,
+    proposal: Proposed | Promise<Proposed>,
+  ): Promise<Receipt> {
+    const place = await proposal;
     const { actor, firstCounter, term, index } = place;
     const deadLetters = await stream.deadLettersOf(place);
     this.metrics.deadLetters.inc(deadLetters.length);

@@ -1,10 +1,9 @@
 import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
 import type { NonDurableBatch, Stream } from '../../stream/index.js';
-import { countEvents } from '../auth/rate-limits.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
 import { knownStream, StreamElsewhere, type Streams } from '../streams/streams.js';
-import type { Intake, NonDurableRequest } from './intake.js';
+import { countEvents, type Intake, type NonDurableRequest } from './intake.js';
 
 /** Between nodes. */
 const HAND = 'events.hand';

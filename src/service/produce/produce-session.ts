@@ -1,13 +1,12 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
 import { plainLengthOf } from '../../event/index.js';
-import type { Stream, SubmittedBatch } from '../../stream/index.js';
+import type { Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { authorize } from '../auth/authorize.js';
-import { countEvents } from '../auth/rate-limits.js';
 import type { Calls } from '../routing/calls.js';
 import { PassedOnProducer } from '../routing/passed-on-sessions.js';
 import { knownStream, StreamElsewhere, type Streams, withLeader } from '../streams/streams.js';
-import type { Intake, NewBatch } from './intake.js';
+import { countEvents, type Intake, type NewBatch, type PendingAppend } from './intake.js';
 import { OwedAnswers } from './owed-answers.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
 
@@ -102,9 +101,7 @@ export class ProduceSession {
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
       if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
-      this.options.intake.requireRoom(stream, batch);
-      countEvents(this.options.caller, batch.content);
-      void this.append(stream, requestId, this.options.intake.take(this.options.caller, batch, stream));
+      void this.respond(stream, requestId, this.options.intake.append(this.options.caller, batch, stream));
     } catch (error) {
       return this.refused(numbered, error);
     }
@@ -169,15 +166,12 @@ export class ProduceSession {
     return producer;
   }
 
-  private async append(stream: Stream, requestId: string, batch: SubmittedBatch): Promise<void> {
-    const { body } = batch;
+  private async respond(stream: Stream, requestId: string, { body, receipt }: PendingAppend): Promise<void> {
     this.openBatches++;
     this.openBytes += plainLengthOf(body.body);
     this.owed.begin();
     try {
-      const place = await this.options.intake.propose(this.options.caller, stream, batch);
-      const receipt = await this.options.intake.receiptFor(stream, body, place);
-      await this.send({ kind: 'receipt', requestId, receipt });
+      await this.send({ kind: 'receipt', requestId, receipt: await receipt });
     } catch (error) {
       // The batch may hold many calls, which our client now sends again in smaller ones: it counts as one event.
       if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')

@@ -1,5 +1,4 @@
-import type { Caller } from '../../base/index.js';
-import { FlotillaError, isErrorCode } from '../../base/index.js';
+import { type Caller, type ErrorRecord, errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { arrivedBatch, type Intake, type NewBatch, type PassedOnBatch } from '../produce/intake.js';
 import type { ProduceAnswer, ProducerStream } from '../produce/produce-messages.js';
@@ -10,18 +9,6 @@ import { type PassedOn, withoutDoubt } from './relayed-calls.js';
 /** Between nodes. */
 export const PRODUCE = 'events.produce';
 
-/** An error as data: what it is an instance of does not travel. */
-export type PlainError = Pick<FlotillaError, 'code' | 'message' | 'leader'>;
-
-export function plainError({ code, message, leader }: FlotillaError): PlainError {
-  return { code, message, leader };
-}
-
-/** A code of a later version says nothing here, and what is not known is not called a failure. */
-export function errorFromPlain({ code, message, leader }: PlainError): FlotillaError {
-  return new FlotillaError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', message, { leader });
-}
-
 interface Said {
   readonly requestId: string;
   readonly batch: PassedOnBatch;
@@ -29,7 +16,7 @@ interface Said {
 
 type Answered =
   | Exclude<ProduceAnswer, { kind: 'failure' }>
-  | { readonly kind: 'failure'; readonly requestId: string; readonly failure: PlainError };
+  | { readonly kind: 'failure'; readonly requestId: string; readonly failure: ErrorRecord };
 
 /** What a producer sends to one stream that only other nodes have: a session at the leader settles it. */
 export class PassedOnProducer {
@@ -99,7 +86,7 @@ export class PassedOnProducer {
 }
 
 function answerFromPlain(answer: Answered): ProduceAnswer {
-  return answer.kind === 'failure' ? { ...answer, failure: errorFromPlain(answer.failure) } : answer;
+  return answer.kind === 'failure' ? { ...answer, failure: errorFromRecord(answer.failure) } : answer;
 }
 
 /** A producer as another node passes it on. */
@@ -111,7 +98,7 @@ export function relayedProducer(relay: InboundRelay): ProducerStream {
         return onBatch({ requestId, batch: arrivedBatch(batch, relay) });
       }),
     answer: (answer) => {
-      const said: Answered = answer.kind === 'failure' ? { ...answer, failure: plainError(answer.failure) } : answer;
+      const said: Answered = answer.kind === 'failure' ? { ...answer, failure: errorToRecord(answer.failure) } : answer;
       return relay.send(said);
     },
   };

@@ -5,12 +5,12 @@ import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
 import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
-import { countEvents } from '../auth/rate-limits.js';
 import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
 import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
   arrivedBatch,
+  countEvents,
   type Intake,
   type NewBatch,
   type NonDurableRequest,
@@ -114,7 +114,6 @@ export class EventUseCases {
     const { relayed, elsewhere } = this.options.calls;
     return await counting(metrics, async () => {
       intake.requireOpen();
-      countEvents(caller, batch.content);
       const there = async (to: ActorId): Promise<Receipt> =>
         (await relayed.ask(to, caller, { name: APPEND, request: intake.passOn(batch) })) as Receipt;
       return await intake.track(elsewhere.run(caller, () => this.submit(caller, batch), there));
@@ -214,11 +213,16 @@ export class EventUseCases {
 
   private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
     const { streams, intake } = this.options;
-    const stream = await findStream(streams, batch.stream);
-    intake.requireRoom(stream, batch);
-    const taken = intake.take(caller, batch, stream);
+    let stream: Stream;
     try {
-      return await intake.receiptFor(stream, taken.body, await intake.propose(caller, stream, taken));
+      stream = await findStream(streams, batch.stream);
+    } catch (error) {
+      // Rate limits apply at the node that the caller is connected to, also if it forwards the batch.
+      countEvents(caller, batch.content);
+      throw error;
+    }
+    try {
+      return await intake.append(caller, batch, stream).receipt;
     } catch (error) {
       throw withLeader(error, streams, stream);
     }

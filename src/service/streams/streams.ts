@@ -1,4 +1,11 @@
-import { type ActorId, FlotillaError, type GroupId, type Member } from '../../base/index.js';
+import {
+  type ActorId,
+  errorFromRecord,
+  errorToRecord,
+  FlotillaError,
+  type GroupId,
+  type Member,
+} from '../../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
 import { type CatalogueEntry, isHeldBy } from '../../machine/cluster/index.js';
 import type { StreamSettings } from '../../machine/stream/index.js';
@@ -80,7 +87,7 @@ export async function findStream(streams: Streams, name: string): Promise<Stream
 export function withLeader(error: unknown, streams: Streams, led: WithLeader): unknown {
   const isForLeader = error instanceof FlotillaError && (error.code === 'NOT_LEADER' || error.code === 'NO_LEADER');
   if (!isForLeader || error.leader !== undefined) return error;
-  return new FlotillaError(error.code, error.message, { cause: error, leader: streams.leaderAddress(led) });
+  return errorFromRecord({ ...errorToRecord(error), leader: streams.leaderAddress(led) }, error);
 }
 
 /** Runs it, and adds where the leader is to its refusal. */

@@ -1,4 +1,4 @@
-import { FlotillaError, isErrorCode } from '../../base/index.js';
+import { errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
 import type * as proto from './proto.js';
 
 /** How the 0.1.0 releases reject a batch with delivery times. */
@@ -6,18 +6,13 @@ const UNKNOWN_COLUMN = 'packed.body: not a batch body: it has 11 elements';
 
 /** Why one thing of many on a stream has failed. */
 export function failureToProto(error: FlotillaError): proto.Failure {
-  const { code, message, leader = '', retryAfterMs = 0, hadNoEffect = false } = error;
+  const { code, message, leader = '', retryAfterMs = 0, hadNoEffect = false } = errorToRecord(error);
   return { code, message, leader, retryAfterMs, hadNoEffect };
 }
 
-/** The inverse of {@link failureToProto}. A code that this version doesn't know says nothing certain. */
-export function failureFromProto({ code, message, leader, retryAfterMs, hadNoEffect }: proto.Failure): FlotillaError {
-  if (message === UNKNOWN_COLUMN)
+/** The inverse of {@link failureToProto}, for clients. */
+export function failureFromProto(failure: proto.Failure): FlotillaError {
+  if (failure.message === UNKNOWN_COLUMN)
     return new FlotillaError('UPGRADE_NEEDED', 'a node does not support scheduled delivery; upgrade to 0.2.0 or later');
-  const known = isErrorCode(code) ? code : 'OUTCOME_UNKNOWN';
-  return new FlotillaError(known, message, {
-    leader: leader || undefined,
-    retryAfterMs: retryAfterMs || undefined,
-    hadNoEffect,
-  });
+  return errorFromRecord(failure);
 }

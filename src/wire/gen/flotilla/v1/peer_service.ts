@@ -206,6 +206,9 @@ export interface ForwardResponse_Proposed {
 export interface ForwardResponse_Failure {
   code: string;
   message: string;
+  leader: string;
+  retryAfterMs: number;
+  hadNoEffect: boolean;
 }
 
 export interface RelayRequest {
@@ -2352,7 +2355,7 @@ export const ForwardResponse_Proposed: MessageFns<ForwardResponse_Proposed> = {
 };
 
 function createBaseForwardResponse_Failure(): ForwardResponse_Failure {
-  return { code: "", message: "" };
+  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false };
 }
 
 export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
@@ -2362,6 +2365,15 @@ export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
     }
     if (message.message !== "") {
       writer.uint32(18).string(message.message);
+    }
+    if (message.leader !== "") {
+      writer.uint32(26).string(message.leader);
+    }
+    if (message.retryAfterMs !== 0) {
+      writer.uint32(32).uint32(message.retryAfterMs);
+    }
+    if (message.hadNoEffect !== false) {
+      writer.uint32(40).bool(message.hadNoEffect);
     }
     return writer;
   },
@@ -2393,6 +2405,30 @@ export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
             }
 
             message.message = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.leader = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.retryAfterMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hadNoEffect = reader.bool();
             continue;
           }
         }
