@@ -20,7 +20,7 @@ import type {
   StreamInfo,
   StreamSummary,
 } from '../../src/client/index.js';
-import { checkProducerName, checkStreamName, compileGlob } from '../../src/event/index.js';
+import { checkProducerName, checkStreamName, compileGlob, DEFAULT_STREAM } from '../../src/event/index.js';
 import { jsonSyntaxProblem, repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
@@ -35,6 +35,7 @@ export function streamCommand(): Command {
     .addCommand(listCommand())
     .addCommand(showCommand())
     .addCommand(setCommand())
+    .addCommand(discardSnapshotsCommand())
     .addCommand(deleteCommand());
 }
 
@@ -92,6 +93,26 @@ function listCommand(): Command {
     if (settings.flag('json')) return await printResult(streams);
     const rows = streams.map(({ name, incarnation, actorIds }) => [name, incarnation, actorIds.join(', ')]);
     await printResult(tableOf([['STREAM', 'INCARNATION', 'ACTORS'], ...rows]));
+  });
+}
+
+const DISCARD_HELP = `Each aggregate's next load replays its events and saves a new snapshot. No events are
+deleted. Run it after revoking a key that may have saved a false state.
+
+Example:
+  $ flotilla stream discard-snapshots orders`;
+
+function discardSnapshotsCommand(): Command {
+  const command = clientCommand('discard-snapshots', "discard all of a stream's aggregate snapshots", DISCARD_HELP)
+    .argument('[name]', 'stream name (default: --stream)')
+    .option('--json', 'print the result as JSON');
+  return command.action(async (given: string | undefined) => {
+    const settings = new Settings(command);
+    await withClient(settings, (client) => client.discardSnapshots(), streamNamed(settings, given, true));
+    const name = given ?? settings.text('stream') ?? DEFAULT_STREAM;
+    await printResult(
+      settings.flag('json') ? { name, discarded: true } : `Discarded the aggregate snapshots of stream ${name}\n`,
+    );
   });
 }
 

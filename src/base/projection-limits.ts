@@ -22,6 +22,12 @@ export const PROJECTION_LIMITS = {
   /** The encoded state in an aggregate snapshot. */
   aggregateSnapshotBytes: 1024 * 1024,
   aggregateSnapshotKeyLength: 256,
+  /** The event index copies snapshot records up to this size. Larger ones are read from the log. */
+  aggregateSnapshotCopyBytes: 4096,
+  /** What a snapshot takes besides its payload: the record header, its key in the segment, and its index entry. */
+  aggregateSnapshotOverheadBytes: 128,
+  /** The log ranges for which a stream's state tracks the size of snapshots. Changing it changes replicated state. */
+  aggregateSnapshotRanges: 64,
   /** By default, a load that applies this many events saves a snapshot. */
   aggregateSnapshotEvents: 50,
   /** The snapshots that one client saves at a time. Further ones are skipped. */

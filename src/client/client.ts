@@ -4,6 +4,7 @@ import { Access } from './access.js';
 import { Administration } from './administration.js';
 import { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
 import type { AggregateScope } from './aggregates/scope.js';
+import { discardSnapshots } from './aggregates/snapshots.js';
 import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
@@ -166,6 +167,16 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     options?: AggregateOptions<State>,
   ): Aggregate<State, Event, EventInput> {
     return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve, options });
+  }
+
+  /**
+   * Permanently invalidates all aggregate snapshots of the stream, so each aggregate's next load replays its events.
+   * Requires the `manage` permission.
+   * @example
+   * await client.discardSnapshots();
+   */
+  discardSnapshots(options: CallOptions = {}): Promise<void> {
+    return discardSnapshots(this.context, options);
   }
 
   /**

@@ -4,7 +4,12 @@ import type { proto } from '../wire/index.js';
 
 /** proto/flotilla/v1/aggregate_service.proto. */
 export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeof proto.AggregateServiceDefinition> {
-  return { saveSnapshot: (request, { caller }) => aggregates.saveSnapshot(caller, request).then(() => ({})) };
+  return {
+    saveSnapshot: async (request, { caller }) => ({
+      overLimit: (await aggregates.saveSnapshot(caller, request)) === 'over-limit',
+    }),
+    discardSnapshots: (request, { caller }) => aggregates.discardSnapshots(caller, request).then(() => ({})),
+  };
 }
 
 /** proto/flotilla/v1/projection_service.proto. */

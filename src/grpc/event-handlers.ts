@@ -78,7 +78,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
     case 'started': {
       const { incarnation, endId, confirmed, firstCounter = 0 } = part;
       const id = endId === undefined ? '' : formatEventId(endId);
-      const { found, maySave: maySaveSnapshot = false } = part.snapshot ?? {};
+      const { found, maySave: maySaveSnapshot = false, generation: snapshotGeneration = 0 } = part.snapshot ?? {};
       const snapshot = found && {
         firstCounter: found.firstCounter,
         lastId: formatEventId(found.lastId),
@@ -86,7 +86,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
       };
       return {
         $case: 'started',
-        value: { incarnation, endId: id, confirmed, firstCounter, snapshot, maySaveSnapshot },
+        value: { incarnation, endId: id, confirmed, firstCounter, snapshot, maySaveSnapshot, snapshotGeneration },
       };
     }
     case 'events':

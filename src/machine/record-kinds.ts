@@ -44,6 +44,8 @@ const STREAM_KINDS = {
   channel: { code: 14, since: 1 },
   projection: { code: 15, since: VERSION_4, isTakenUnderPressure: true },
   'aggregate-snapshot': { code: 26, since: VERSION_4 },
+  'attributed-snapshot': { code: 27, since: VERSION_5 },
+  'snapshot-discard': { code: 28, since: VERSION_5, isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** The kinds that the cluster's machine knows. */

@@ -8,8 +8,8 @@ import type { StatusLog } from './status-log.js';
 const ADMINISTRATIVE =
   /\.((Access|Backup)Service\/|(Channel|Cluster|Group|Schedule|Stream|Webhook)Service\/(?!Get|List|Consume))/;
 
-/** The other projection calls are routine work of instances. */
-const PROJECTION_CHANGE = /\/(Reset|Delete)Projection$/;
+/** The other calls of these services are routine work of clients. */
+const DERIVED_CHANGE = /\/((Reset|Delete)Projection|DiscardSnapshots)$/;
 
 /** What a request names, by these fields: the rest of it may be large, or secret. */
 const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
@@ -35,7 +35,7 @@ export class AuditLog {
 
   readonly answered: OnAnswered = (method, { caller, peer }, code, request) => {
     const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || code === 'TOO_MANY_REQUESTS';
-    if (!isRefusal && !ADMINISTRATIVE.test(method) && !PROJECTION_CHANGE.test(method)) return;
+    if (!isRefusal && !ADMINISTRATIVE.test(method) && !DERIVED_CHANGE.test(method)) return;
     const { principal } = caller;
     const subject = subjectOf(request);
     const fields = { principal, call: method, ...subject, peer, code };

@@ -52,6 +52,7 @@ export function noFigures() {
     deliveries: 0,
     replays: 0,
     channelsChanged: 0,
+    aggregateSnapshots: 0,
     /** Times of day that were set to something wrong, or right again. */
     clocksSet: 0,
     /** Times that log time was set back. */

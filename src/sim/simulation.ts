@@ -17,6 +17,7 @@ import { ConditionalClients } from './workloads/conditional-clients.js';
 import { GlobTails } from './workloads/glob-tails.js';
 import { GroupMembers } from './workloads/group-members.js';
 import { Operators } from './workloads/operators.js';
+import { SnapshotSaves } from './workloads/snapshot-saves.js';
 
 /**
  * What happens beside the rest draws from a source of its own: it comes and goes without another history for all
@@ -29,6 +30,7 @@ const CONDITIONS = 0x636f6e64;
 const GROUPS = 0x67726f75;
 const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
+const SNAPSHOT_SAVES = 0x736e6170;
 
 /** So many events are given to the event loop at once; promises settle after each of them. */
 const EVENTS_PER_TURN = 256;
@@ -97,6 +99,7 @@ export class Simulation {
       new ConditionalClients(cluster, seededRandom(seed ^ CONDITIONS)).begin();
       this.groupMembers.begin();
       new ChannelChanges(cluster, seededRandom(seed ^ CHANNELS)).begin();
+      new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
     }
     cluster.clocks.begin();
   }

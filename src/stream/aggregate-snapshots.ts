@@ -1,9 +1,25 @@
 import { type LogIndex, logIndex } from '../base/index.js';
-import { VERSION_4 } from '../machine/index.js';
-import { type AggregateSnapshot, decodeAggregateSnapshot, snapshotCommand } from '../machine/stream/index.js';
+import { VERSION_4, VERSION_5 } from '../machine/index.js';
+import {
+  type AggregateSnapshot,
+  decodeAggregateSnapshot,
+  discardSnapshotsCommand,
+  EMPTY_LEDGER,
+  SkippedSnapshot,
+  snapshotCommand,
+} from '../machine/stream/index.js';
 import { type EventIndex, newestSnapshot } from './event-index/index.js';
 import { type Turns, UNDIVIDED } from './ports.js';
 import { firstOf, notOvertaken, type StreamOptions } from './stream-group.js';
+
+export interface SaveTerms {
+  /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */
+  readonly generation?: number | undefined;
+  /** Whether loads would use a stored snapshot. One that they ignore is always replaced. */
+  readonly isTrusted?: (stored: AggregateSnapshot) => boolean;
+}
+
+export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['reason'];
 
 /** The aggregate snapshots of a stream. They are a cache, so a lookup never scans records that the index lacks. */
 export class AggregateSnapshots {
@@ -20,29 +36,55 @@ export class AggregateSnapshots {
     return this.options.activeVersion.current >= VERSION_4 && this.index.isUsable;
   }
 
-  /** The newest snapshot up to a committed record, unless retention has removed one of its events. */
-  find(key: Uint8Array, through: LogIndex, turns: Turns = UNDIVIDED): Promise<AggregateSnapshot | undefined> {
+  /** Changes with each discard. It is 0 until cluster version 5 is active. */
+  get generation(): number {
+    const { group, activeVersion } = this.options;
+    // The stream's log can reveal the activation before this node's copy of the cluster state does.
+    const ledger = group.state.machine.snapshotLedger;
+    return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
+  }
+
+  /** The newest snapshot up to a committed record, unless it was discarded or retention has removed one of its events. */
+  async find(key: Uint8Array, through: LogIndex, turns: Turns = UNDIVIDED): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
-    return notOvertaken(group, async () => {
-      const found = await this.index.query(through, (tree) => {
+    // A read that includes events after a discard must know of that discard.
+    await group.state.reached(through);
+    const snapshot = await notOvertaken(group, async () => {
+      const found = await this.index.query(through, async (tree) => {
         const { index, firstCounter } = firstOf(group);
-        return newestSnapshot(tree, key, { from: index + 1, to: through }, firstCounter);
+        const from = Math.max(index + 1, this.generation);
+        return from > through ? undefined : await newestSnapshot(tree, key, { from, to: through }, firstCounter);
       });
       if (typeof found !== 'number') return found;
       await turns.reserve?.();
       const [record] = await group.read(logIndex(found), logIndex(found), 1);
       return record && decodeAggregateSnapshot(record.payload);
     });
+    // Release 0.2.0 did not record who saved a snapshot, so that account may have been revoked.
+    return snapshot?.account === undefined && this.generation !== 0 ? undefined : snapshot;
   }
 
-  /** Appends a snapshot on the leader, unless the stored one is newer or identical. */
-  async save(snapshot: AggregateSnapshot): Promise<void> {
-    const { group } = this.options;
+  /** Appends a snapshot on the leader. Until cluster version 5 is active, its account is left out. */
+  async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SaveTerms = {}): Promise<SaveOutcome> {
+    const { group, activeVersion } = this.options;
     const stored = await this.find(snapshot.key, group.commitIndex);
-    if (stored !== undefined) {
+    if (stored !== undefined && isTrusted?.(stored) !== false) {
       const lead = stored.lastId.counter - snapshot.lastId.counter;
-      if (lead > 0 || (lead === 0 && Buffer.compare(stored.state, snapshot.state) === 0)) return;
+      if (lead > 0 || (lead === 0 && Buffer.compare(stored.state, snapshot.state) === 0)) return 'superseded';
     }
-    await group.execute(snapshotCommand(group.self, snapshot));
+    const content = activeVersion.current >= VERSION_5 ? snapshot : { ...snapshot, account: undefined };
+    try {
+      await group.execute(snapshotCommand(group.self, content, generation));
+      return 'saved';
+    } catch (error) {
+      if (error instanceof SkippedSnapshot) return error.reason;
+      throw error;
+    }
+  }
+
+  /** Invalidates all snapshots, and the saves of loads that started earlier. Call it on the leader. */
+  async discard(): Promise<void> {
+    const { group } = this.options;
+    await group.execute(discardSnapshotsCommand(group.self));
   }
 }

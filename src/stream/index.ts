@@ -1,3 +1,4 @@
+export type { SaveOutcome } from './aggregate-snapshots.js';
 export type { BacklogFigures } from './consumers/backlog.js';
 export { type GroupFigures, unknownGroup } from './consumers/consumers.js';
 export type { Delivery, MemberPort, Refusal, Seat, Settlement } from './consumers/member.js';

@@ -31,6 +31,7 @@ const COMMANDS = [
   'produce -n /a --stdin',
   'import',
   'stream set --max-events 1',
+  'stream discard-snapshots',
   'cluster form --without 127.0.0.1:1',
   'cluster remove 1',
   'cluster transfer',

@@ -83,6 +83,7 @@ const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<R
   ['group reset g --to end --start beginning', /^error: option '--to <where>' was given more than once/],
   ['cluster transfer --stream orders', /^error: option '--stream <name>': does not apply/],
   ['key delete k --stream orders', /^error: option '--stream <name>': does not apply/],
+  ['stream discard-snapshots a --stream b', /^error: option '--stream <name>': contradicts the argument/],
   ['stream delete a --stream b -y', /^error: option '--stream <name>': contradicts the argument/],
   ['token create --password x', /^error: option '--password <password>': requires --user/],
   ['consume -t -g g --non-durable', /^error: option '--non-durable': consumer groups receive only/],

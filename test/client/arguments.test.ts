@@ -51,6 +51,7 @@ const WRONG_READS: Wrong = [
 ];
 
 const WRONG: Readonly<Record<Call, Wrong>> = {
+  discardSnapshots: [],
   projections: [],
   scheduled: [[[{ limit: -1 }], 'limit: ']],
   cancelScheduled: [
@@ -208,6 +209,7 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   projections: [],
   scheduled: [],
   cancelScheduled: ['1.1'],
+  discardSnapshots: [],
   webhooks: [],
   formCluster: [[]],
   removeMember: [1],

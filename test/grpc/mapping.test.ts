@@ -71,6 +71,7 @@ test('a read of an empty stream begins without the id of an end', () => {
       firstCounter: 0,
       snapshot: undefined,
       maySaveSnapshot: false,
+      snapshotGeneration: 0,
     },
   });
 });

@@ -34,7 +34,7 @@ test('every call is told that changes what operators look after, makes a copy of
     ...'BalanceStreams CancelScheduled'.split(' '),
     ...'ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(' '),
     ...'CreateWebhook DeleteChannel DeleteGroup DeleteProjection'.split(' '),
-    ...'DeleteStream DeleteUser DeleteWebhook DrainMember'.split(' '),
+    ...'DeleteStream DeleteUser DeleteWebhook DiscardSnapshots DrainMember'.split(' '),
     ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseGroup PauseWebhook'.split(' '),
     ...'ReadCatalogue ReadLog RemoveMember ReplayParked ResetGroup ResetProjection'.split(' '),
     ...'RestoreLog ResumeGroup ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),

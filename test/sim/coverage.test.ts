@@ -33,6 +33,7 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   conditionsBroken: 0.4,
   deliveries: 0.3,
   channelsChanged: 0.2,
+  aggregateSnapshots: 0.2,
   recordsRead: 0.9,
   retentions: 0.6,
   cuts: 0.6,

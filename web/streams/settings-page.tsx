@@ -15,6 +15,7 @@ import { ChannelsCard } from './channels-card.js';
 import { useStream } from './queries.js';
 import { RetentionCard } from './retention.js';
 import { SchemasCard } from './schemas-card.js';
+import { SnapshotsCard } from './snapshots-card.js';
 
 const REPLICA_COLUMNS: readonly Column<Stream['replicas'][number]>[] = [
   { title: 'Node', class: 'lead', cell: ({ actorId }) => <strong>Node {actorId}</strong> },
@@ -52,6 +53,7 @@ export function SettingsPage({ stream }: { stream: string }): VNode {
             </div>
             <SchemasCard info={info} mayManage={mayManage} />
             <ChannelsCard stream={stream} mayManage={mayManage} />
+            {mayManage && <SnapshotsCard stream={stream} />}
           </>
         )}
       </Loaded>

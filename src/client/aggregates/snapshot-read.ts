@@ -10,7 +10,14 @@ import type { Coverage, Snapshots } from './snapshots.js';
 export class SnapshotRead<State> extends EventRead {
   private readonly snapshots: Snapshots<State>;
   private readonly onSnapshot: (state: State, counter: number) => void;
-  private readonly coverage: Coverage = { address: '', incarnation: '', globs: [], firstCounter: 0, lastId: '' };
+  private readonly coverage: Coverage = {
+    address: '',
+    incarnation: '',
+    globs: [],
+    firstCounter: 0,
+    lastId: '',
+    snapshotGeneration: 0,
+  };
   private events = 0;
   private maySave = false;
   /** `rejecting`: the node is sending the events after a snapshot that could not be decoded. */
@@ -57,8 +64,9 @@ export class SnapshotRead<State> extends EventRead {
     return isDue ? this.snapshots.save(state, this.coverage, this.signal) : undefined;
   }
 
-  private begin({ incarnation, snapshot, maySaveSnapshot }: proto.ReadStarted): void {
+  private begin({ incarnation, snapshot, maySaveSnapshot, snapshotGeneration }: proto.ReadStarted): void {
     this.coverage.incarnation = incarnation;
+    this.coverage.snapshotGeneration = snapshotGeneration;
     this.maySave = maySaveSnapshot;
     if (snapshot === undefined) return;
     const decoded = this.snapshots.decode(snapshot.state);

@@ -1,9 +1,11 @@
-import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
 import { checkProjectionName } from '../../event/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
 import { proto, unpackState } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { askOnce } from '../connection/ask-in-turn.js';
+import { askInTurn, askOnce, repeatable } from '../connection/ask-in-turn.js';
 import type { ClientContext } from '../connection/attempts.js';
+import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
 import { encodeState } from './state-encoding.js';
@@ -30,6 +32,9 @@ const checkSnapshotOptions = optionsCheck<SnapshotOptions>({
 });
 
 const VERSION_LENGTH = 64;
+const AGGREGATES = proto.AggregateServiceDefinition;
+const OVER_LIMIT =
+  "the stream's snapshots have reached their size limit; raise snapshot.every or the stream's retention limits";
 
 /** The events that a state summarizes, and the node that served them. */
 export type Coverage = Omit<proto.SaveSnapshotRequest, 'stream' | 'snapshotKey' | 'state'> & { address: string };
@@ -88,7 +93,8 @@ export class Snapshots<State> {
     try {
       const request = { stream: context.stream, snapshotKey: key, state: bytes, ...coverage };
       const call = { timeoutMs: Math.min(context.timeoutMs, LIMITS.aggregateSnapshotSaveMs), signal };
-      await askOnce(context, address, proto.AggregateServiceDefinition, 'saveSnapshot', request, call);
+      const { overLimit } = await askOnce(context, address, AGGREGATES, 'saveSnapshot', request, call);
+      if (overLimit) this.warn('was not saved', OVER_LIMIT);
     } catch (error) {
       const { code, retryable, uncertain } = toFlotillaError(error);
       if (code !== 'CANCELLED') saves.pausedUntilMs = performance.now() + LIMITS.aggregateSnapshotRetryMs;
@@ -112,5 +118,14 @@ export class Snapshots<State> {
   private warn(outcome: string, error: unknown): void {
     const subject = `aggregate snapshot ${this.key} ${outcome}`;
     warnOnce(`${subject}: ${messageOf(error)}`, subject);
+  }
+}
+
+export async function discardSnapshots(context: ClientContext, options: CallOptions): Promise<void> {
+  try {
+    await askInTurn(context, AGGREGATES, 'discardSnapshots', { stream: context.stream }, repeatable(options));
+  } catch (error) {
+    if (!isUnknownMethod(toFlotillaError(error))) throw error;
+    throw new FlotillaError('UPGRADE_NEEDED', 'the node cannot discard snapshots; upgrade to 0.3.0 or later');
   }
 }

@@ -1,5 +1,6 @@
 import { Aggregate, type AggregateOptions, type Evolve } from '../aggregates/aggregate.js';
 import type { AggregateScope } from '../aggregates/scope.js';
+import { discardSnapshots } from '../aggregates/snapshots.js';
 import type { ClientContext } from '../connection/attempts.js';
 import type { CallOptions } from '../connection/signals.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
@@ -118,6 +119,11 @@ export class TypedClient<Schemas extends EventSchemas> {
     options?: AggregateOptions<State>,
   ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>> {
     return new Aggregate(this.client, this.context, this.formOf<GlobOf<Scope>>(), { of, initial, evolve, options });
+  }
+
+  /** Invalidates all aggregate snapshots of the stream. See {@link FlotillaClient.discardSnapshots}. */
+  discardSnapshots(options: CallOptions = {}): Promise<void> {
+    return discardSnapshots(this.context, options);
   }
 
   private selecting<Options extends object>(

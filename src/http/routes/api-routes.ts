@@ -12,6 +12,7 @@ import { identityRoutes } from './identity-routes.js';
 import { namespaceTreeRoutes } from './namespace-tree-routes.js';
 import { json, type Route } from './route.js';
 import { scheduleRoutes } from './schedule-routes.js';
+import { snapshotRoutes } from './snapshot-routes.js';
 import { streamRoutes } from './stream-routes.js';
 import { webhookRoutes } from './webhook-routes.js';
 
@@ -24,6 +25,7 @@ const ROUTES = [
   groupRoutes,
   webhookRoutes,
   scheduleRoutes,
+  snapshotRoutes,
   keyRoutes,
   userRoutes,
   tokenRoutes,

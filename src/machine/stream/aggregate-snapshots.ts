@@ -1,7 +1,16 @@
-import { actorId, ByteSink, ByteSource, counter, type LogIndex, logIndex } from '../../base/index.js';
+import {
+  actorId,
+  asciiBytes,
+  asciiText,
+  ByteSink,
+  ByteSource,
+  counter,
+  type LogIndex,
+  logIndex,
+} from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 
-/** The content of an `aggregate-snapshot` record. It is found through the event index and is not part of the state. */
+/** The content of a snapshot record. It is found through the event index and is not part of the state. */
 export interface AggregateSnapshot {
   /** A hash of everything that determines the state, except for the events. */
   readonly key: Uint8Array;
@@ -10,6 +19,8 @@ export interface AggregateSnapshot {
   readonly lastId: EventId;
   readonly lastIndex: LogIndex;
   readonly state: Uint8Array;
+  /** The account that saved it. Only an `attributed-snapshot` record has one. */
+  readonly account?: string | undefined;
 }
 
 export function encodeAggregateSnapshot(snapshot: AggregateSnapshot): Uint8Array {
@@ -20,6 +31,7 @@ export function encodeAggregateSnapshot(snapshot: AggregateSnapshot): Uint8Array
   sink.varint(snapshot.lastId.actor);
   sink.varint(snapshot.lastIndex);
   sink.prefixed(snapshot.state);
+  if (snapshot.account !== undefined) sink.prefixed(asciiBytes(snapshot.account));
   return sink.bytes;
 }
 
@@ -31,5 +43,6 @@ export function decodeAggregateSnapshot(payload: Uint8Array): AggregateSnapshot 
     lastId: { counter: counter(source.varint()), actor: actorId(source.varint()) },
     lastIndex: logIndex(source.varint()),
     state: source.prefixed(),
+    account: source.atEnd ? undefined : asciiText(source.prefixed()),
   };
 }

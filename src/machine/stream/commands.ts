@@ -144,6 +144,11 @@ export function decodeOpenProducer(payload: Uint8Array): OpenProducer {
   throw unknownContent('a producer record without an id or a name');
 }
 
+/** The record has no fields. Throws UPGRADE_NEEDED if a newer version added one. */
+export function checkSnapshotDiscard(payload: Uint8Array): void {
+  decode('snapshot-discard', payload, {});
+}
+
 function decode<Fields>(
   kind: string,
   payload: Uint8Array,
@@ -210,7 +215,16 @@ export interface ChangeSettingsCommand extends Command {
 
 /** Changes something else of the stream's state. */
 export interface StateCommand extends Command {
-  readonly kind: 'log-begin' | 'log-time' | 'channel' | 'projection' | 'aggregate-snapshot';
+  readonly kind: 'log-begin' | 'log-time' | 'channel' | 'projection' | 'snapshot-discard';
+  readonly payload: Uint8Array;
+}
+
+export interface SnapshotCommand extends Command {
+  readonly kind: 'aggregate-snapshot' | 'attributed-snapshot';
+  /** The ledger's `validFrom` when the state was loaded, or 0 if the client does not report it. */
+  readonly generation: number;
+  /** The record of the last event in the state. */
+  readonly lastIndex: LogIndex;
   readonly payload: Uint8Array;
 }
 
@@ -222,7 +236,13 @@ export interface GroupCommand extends Command {
 }
 
 /** What can be proposed to a stream's group. */
-export type StreamCommand = AppendCommand | OpenCommand | GroupCommand | ChangeSettingsCommand | StateCommand;
+export type StreamCommand =
+  | AppendCommand
+  | OpenCommand
+  | GroupCommand
+  | ChangeSettingsCommand
+  | SnapshotCommand
+  | StateCommand;
 
 /** What the leader gets of a command that another node has taken in. Throws NOT_LEADER where none may pass it on. */
 export function forwardedBatchOf(command: StreamCommand) {
@@ -277,8 +297,15 @@ export function projectionCommand(actor: ActorId, change: ProjectionChange): Sta
   return stateCommand('projection', actor, encodeContent(change));
 }
 
-export function snapshotCommand(actor: ActorId, snapshot: AggregateSnapshot): StateCommand {
-  return stateCommand('aggregate-snapshot', actor, encodeAggregateSnapshot(snapshot));
+export function snapshotCommand(actor: ActorId, snapshot: AggregateSnapshot, generation = 0): SnapshotCommand {
+  const kind = snapshot.account === undefined ? 'aggregate-snapshot' : 'attributed-snapshot';
+  const command = stateCommand(kind, actor, encodeAggregateSnapshot(snapshot));
+  return { generation, lastIndex: snapshot.lastIndex, ...command, isUnconditional: false };
+}
+
+/** Invalidates all aggregate snapshots before it in the log. */
+export function discardSnapshotsCommand(actor: ActorId): StateCommand {
+  return stateCommand('snapshot-discard', actor, encodeContent({}));
 }
 
 /** A producer of a name is opened anew: a holder of an earlier epoch is refused from then on. */

@@ -11,6 +11,7 @@ export * from './projections.js';
 export * from './recent-events.js';
 export * from './required-version.js';
 export * from './schedule.js';
+export { EMPTY_LEDGER, SkippedSnapshot, type SnapshotLedger } from './snapshot-ledger.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';

@@ -1,5 +1,5 @@
 import { progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
-import { FIRST_VERSION, traitsOf, VERSION_4 } from '../record-kinds.js';
+import { FIRST_VERSION, traitsOf, VERSION_4, VERSION_5 } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';
@@ -20,7 +20,9 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
 }
 
 /** The lowest cluster version that can load the state in a checkpoint. */
-export function versionRequiredByState({ isLegacy, groups, schedule, projections }: StreamMachine): number {
+export function versionRequiredByState(machine: StreamMachine): number {
+  const { isLegacy, groups, schedule, projections } = machine;
+  if (machine.snapshotLedger !== undefined) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {
     const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;

@@ -27,6 +27,7 @@ import { GuardAdmission } from './guards.js';
 import type { BatchBody, KnownBatch } from './known-batches.js';
 import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
 import { ScheduleAdmission } from './schedule.js';
+import { SnapshotAdmission } from './snapshot-ledger.js';
 import { StreamMachine } from './stream-machine.js';
 import { ValidationAdmission } from './validation.js';
 
@@ -39,7 +40,7 @@ interface TailBatch {
 
 /** What of the state a leader decides by. */
 type Decided = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
-  Partial<Pick<StreamMachine, 'schedule'>>;
+  Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger'>>;
 
 /**
  * A leader's decisions about a stream's commands, against its whole log: what has taken effect, and what this leader
@@ -63,6 +64,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly guards = new GuardAdmission();
   private readonly validation = new ValidationAdmission();
   private readonly schedule = new ScheduleAdmission();
+  private readonly snapshots = new SnapshotAdmission();
   private readonly term: Term;
 
   constructor(term: Term) {
@@ -76,6 +78,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   decide(command: StreamCommand, machine: Decided): Decision {
     if (command.kind === 'settings' && command.validation !== undefined)
       return this.validation.decideChange(command.validation, machine.validation);
+    if (command.kind === 'aggregate-snapshot' || command.kind === 'attributed-snapshot')
+      return this.snapshots.decide(command, machine.settings, machine.snapshotLedger);
     if (command.kind !== 'events') return APPEND;
     if (command.schedule !== undefined) return this.schedule.decide(command.schedule, machine.schedule);
     const { guard, check, progress } = command;
@@ -126,6 +130,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
     if (command.kind === 'events' && command.schedule !== undefined) this.schedule.appended(index);
+    if (command.kind === 'attributed-snapshot') this.snapshots.saved(index, command.payloadBytes);
+    if (command.kind === 'snapshot-discard') this.snapshots.discarded(index);
     if (command.kind === 'producer') this.openings.set(command.producer.name, index);
     if (command.kind === 'group') this.changedGroups.set(command.key, index);
     if (command.kind === 'settings' && command.validation !== undefined) this.validation.changed(index);
@@ -141,6 +147,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   applied(index: LogIndex): void {
     this.guards.applied(index);
     this.validation.applied(index);
+    this.snapshots.applied(index);
     for (const [name, opening] of this.openings) if (opening <= index) this.openings.delete(name);
     for (const [name, change] of this.changedGroups) if (change <= index) this.changedGroups.delete(name);
     for (let next = this.tail.peek(); next !== undefined && next.index <= index; next = this.tail.peek()) {

@@ -18,6 +18,7 @@ import type { CommittedRecord, StateMachine } from '../state-machine.js';
 import { type Channel, changedChannels, decodeChannelChange } from './channels.js';
 import {
   changedSettings,
+  checkSnapshotDiscard,
   decodeLogBegin,
   decodeOpenProducer,
   decodeSettings,
@@ -38,6 +39,13 @@ import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './lo
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
 import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
 import { type ScheduleState, scheduleAfter, scheduleAfterRetention } from './schedule.js';
+import {
+  EMPTY_LEDGER,
+  ledgerAfterDiscard,
+  ledgerAfterRetention,
+  ledgerAfterSave,
+  type SnapshotLedger,
+} from './snapshot-ledger.js';
 import { changedValidation, type Validation } from './validation.js';
 
 interface State {
@@ -58,6 +66,7 @@ interface State {
   schedule: ScheduleState | undefined;
   /** Undefined if the stream never had one. */
   projections: readonly Projection[] | undefined;
+  snapshotLedger: SnapshotLedger | undefined;
 }
 
 /** The line before the producers; what has nothing to say is left out. */
@@ -122,6 +131,7 @@ export class StreamMachine implements StateMachine {
         channels: [],
         schedule: undefined,
         projections: undefined,
+        snapshotLedger: undefined,
       },
       new ProducerTable(),
     );
@@ -156,6 +166,7 @@ export class StreamMachine implements StateMachine {
         channels,
         schedule,
         projections,
+        snapshotLedger: state.snapshotLedger,
       },
       ProducerTable.decode(producers),
       groups && new ConsumerGroups(all, groups.generation),
@@ -183,6 +194,7 @@ export class StreamMachine implements StateMachine {
       ...(channels.length === 0 ? {} : { channels }),
       schedule: this.state.schedule,
       projections: this.state.projections,
+      snapshotLedger: this.state.snapshotLedger,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
     });
@@ -254,6 +266,11 @@ export class StreamMachine implements StateMachine {
     return this.state.projections ?? [];
   }
 
+  /** Undefined until a snapshot is saved or discarded under cluster version 5. */
+  get snapshotLedger(): SnapshotLedger | undefined {
+    return this.state.snapshotLedger;
+  }
+
   /** Whether the producer rules of release a8c31cb are in force. */
   get isLegacy(): boolean {
     return this.legacy !== undefined;
@@ -314,6 +331,13 @@ export class StreamMachine implements StateMachine {
         return;
       case 'aggregate-snapshot':
         return;
+      case 'attributed-snapshot':
+        this.state.snapshotLedger = ledgerAfterSave(this.snapshotLedger ?? EMPTY_LEDGER, index, payload.byteLength);
+        return;
+      case 'snapshot-discard':
+        checkSnapshotDiscard(payload);
+        this.state.snapshotLedger = ledgerAfterDiscard(this.snapshotLedger ?? EMPTY_LEDGER, index);
+        return;
       case 'producer':
         (this.legacy ?? this.table).open(decodeOpenProducer(payload), producersMs);
         return;
@@ -350,6 +374,7 @@ export class StreamMachine implements StateMachine {
     if (begin.firstCounter > nextCounter || begin.index >= recordIndex) return;
     this.state.begin = begin;
     if (scheduled > 0) this.state.schedule &&= scheduleAfterRetention(this.state.schedule, scheduled, recordIndex);
+    this.state.snapshotLedger &&= ledgerAfterRetention(this.state.snapshotLedger, begin.index);
     this.groups.beginAt(begin.firstCounter);
     this.state.corrections = this.state.corrections.filter((correction) => correction.index > begin.index);
   }

@@ -1,9 +1,11 @@
 import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
-import type { Stream } from '../../stream/index.js';
+import { VERSION_4, VERSION_5 } from '../../machine/index.js';
+import type { SaveOutcome, Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
+import { accountRefOf } from '../auth/account-ref.js';
 import type { Scope } from '../auth/authorize.js';
+import { requireCluster } from '../cluster/members.js';
 import { endPosition } from '../read/read-position.js';
 import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
 import { sinceVersion, type VersionView } from '../routing/version-gate.js';
@@ -16,25 +18,34 @@ export interface NewSnapshot extends SnapshotName {
   readonly firstCounter: number;
   readonly lastId: string;
   readonly state: Uint8Array;
+  readonly snapshotGeneration?: number;
 }
 
-/** Saves aggregate snapshots. A read with `snapshotKey` loads them. */
+/** Saves and discards aggregate snapshots. A read with `snapshotKey` loads them. */
 export class AggregateUseCases {
-  readonly saveSnapshot: LeaderCall<NewSnapshot, void>;
+  /** A 0.2.0 leader reports no outcome. */
+  readonly saveSnapshot: LeaderCall<NewSnapshot, SaveOutcome | undefined>;
+  readonly discardSnapshots: LeaderCall<{ readonly stream: string }, void>;
 
   constructor(leader: LeaderCalls, view: VersionView) {
-    const atLeader = leader.define<NewSnapshot, void>({
+    const atLeader = leader.define<NewSnapshot, SaveOutcome | undefined>({
       name: 'aggregates.saveSnapshot',
       action: 'read',
       isNarrowed: true,
-      run: (stream, request, scope, _, caller) => save(stream, request, caller, scope),
+      run: (stream, request, scope, _, caller) => save(stream, request, caller, scope, view),
     });
-    const checked: LeaderCall<NewSnapshot, void> = (caller, request) => {
+    const checked: LeaderCall<NewSnapshot, SaveOutcome | undefined> = (caller, request) => {
       checkSize(request.state);
       caller.meter?.events(1);
       return atLeader(caller, request);
     };
     this.saveSnapshot = sinceVersion(VERSION_4, view, () => 'an aggregate snapshot', checked);
+    const discard = leader.define<{ readonly stream: string }, void>({
+      name: 'aggregates.discardSnapshots',
+      action: 'manage',
+      run: (stream) => stream.aggregateSnapshots.discard(),
+    });
+    this.discardSnapshots = sinceVersion(VERSION_5, view, () => 'discarding snapshots', discard);
   }
 }
 
@@ -44,10 +55,16 @@ function checkSize({ byteLength }: Uint8Array): void {
   throw new FlotillaError('MESSAGE_TOO_LARGE', message);
 }
 
-async function save(stream: Stream, request: NewSnapshot, caller: Caller, readable: Scope | undefined): Promise<void> {
-  const { globs, firstCounter, state } = request;
+async function save(
+  stream: Stream,
+  request: NewSnapshot,
+  caller: Caller,
+  readable: Scope | undefined,
+  view: VersionView,
+): Promise<SaveOutcome> {
+  const { globs, firstCounter, state, snapshotGeneration: generation } = request;
   compileFilter({ globs });
-  const { key, maySave } = snapshotAccess(stream, request, caller, readable);
+  const { key, maySave, isTrusted } = snapshotAccess(stream, request, caller, readable, view);
   if (!maySave)
     throw new FlotillaError(
       'PERMISSION_DENIED',
@@ -57,7 +74,9 @@ async function save(stream: Stream, request: NewSnapshot, caller: Caller, readab
   const lastId = parseEventId(request.lastId, 'last_id');
   if (!(Number.isInteger(firstCounter) && firstCounter >= 1 && firstCounter <= lastId.counter))
     throw invalidArgument(`first_counter: must be from 1 to ${lastId.counter}, the counter of last_id`);
-  if (firstCounter < stream.first.firstCounter) return;
+  if (firstCounter < stream.first.firstCounter) return 'outdated';
   const { index: lastIndex } = await endPosition(stream, { id: lastId, included: true, field: 'last_id' });
-  await stream.aggregateSnapshots.save({ key, firstCounter, lastId, lastIndex, state });
+  const account = accountRefOf(caller, requireCluster(view()).state);
+  const snapshot = { key, firstCounter, lastId, lastIndex, state, account };
+  return await stream.aggregateSnapshots.save(snapshot, { generation, isTrusted });
 }

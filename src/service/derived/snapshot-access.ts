@@ -1,7 +1,11 @@
 import { createHash } from 'node:crypto';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
+import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
+import { isValidAccount } from '../auth/account-ref.js';
 import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { requireCluster } from '../cluster/members.js';
+import type { VersionView } from '../routing/version-gate.js';
 
 /** Names a snapshot as a client does. */
 export interface SnapshotName {
@@ -13,13 +17,21 @@ export interface SnapshotName {
 export interface SnapshotAccess {
   readonly key: Uint8Array;
   readonly maySave: boolean;
+  /** Whether a load may start from a snapshot with this key. */
+  readonly isTrusted: (snapshot: AggregateSnapshot) => boolean;
 }
 
 /**
  * The stored key of a snapshot. It includes the caller's read restriction, so a caller only gets a state that was built
  * from exactly the events that it can read. It includes the incarnation, because a recovery can lose events.
  */
-export function snapshotAccess(stream: Stream, name: SnapshotName, caller: Caller, readable?: Scope): SnapshotAccess {
+export function snapshotAccess(
+  stream: Stream,
+  name: SnapshotName,
+  caller: Caller,
+  readable: Scope | undefined,
+  view: VersionView,
+): SnapshotAccess {
   const { snapshotKey, globs } = name;
   if (snapshotKey === '' || snapshotKey.length > LIMITS.aggregateSnapshotKeyLength)
     throw invalidArgument(`snapshot_key: must have 1 to ${LIMITS.aggregateSnapshotKeyLength} characters`);
@@ -27,8 +39,15 @@ export function snapshotAccess(stream: Stream, name: SnapshotName, caller: Calle
   const identity = JSON.stringify([stream.group.incarnation, snapshotKey, globs, readable?.globs.toSorted()]);
   return {
     key: createHash('sha256').update(identity).digest(),
-    maySave: stream.state.validation?.writer === undefined && mayAppendToAll(caller, name),
+    maySave: !hasWriter(stream) && mayAppendToAll(caller, name),
+    isTrusted: ({ account }) =>
+      !hasWriter(stream) && (account === undefined || isValidAccount(account, requireCluster(view()).state)),
   };
+}
+
+/** An exclusive writer is a producer name and not an account, so no snapshot can be attributed to it. */
+function hasWriter(stream: Stream): boolean {
+  return stream.state.validation?.writer !== undefined;
 }
 
 /** A snapshot decides the state that others load, so saving one needs the right to write its events. */

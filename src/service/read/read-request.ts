@@ -220,7 +220,14 @@ export interface ReadStarted {
   /** The counter of the first retained event. Absent if a node older than 0.2.0 serves the read. */
   readonly firstCounter?: number;
   /** Only in a read with `snapshotKey`. If a snapshot was found, the read starts after it. */
-  readonly snapshot?: { readonly found: AggregateSnapshot | undefined; readonly maySave: boolean };
+  readonly snapshot?: SnapshotStart;
+}
+
+export interface SnapshotStart {
+  readonly found: AggregateSnapshot | undefined;
+  readonly maySave: boolean;
+  /** Absent if a 0.2.0 node serves the read. */
+  readonly generation?: number;
 }
 
 /** The reader, which takes at its own pace. */

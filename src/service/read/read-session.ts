@@ -16,7 +16,7 @@ import {
   removed,
 } from './read-position.js';
 import { batchesIn, eventsIn, resolveRange, selecting, stepBack } from './read-range.js';
-import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
+import type { ReadPlan, ReadRange, ReadSink, SnapshotStart } from './read-request.js';
 import type { Reader } from './reading.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
 import { ThreadedScan } from './threaded-scan.js';
@@ -73,7 +73,8 @@ export class ReadSession {
     if (reader.isDue) await reader.next();
     const end = await this.findEnd();
     if (reader.isDue) await reader.next();
-    const found = access && (await reader.step(() => stream.aggregateSnapshots.find(access.key, end.index, reader)));
+    const snapshot = access && (await this.findSnapshot(access, end.index));
+    const found = snapshot?.found;
     const whole = await resolveRange(stream, plan, end.index, reader);
     const range = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const latest = plan.latest && (await this.latestIn(range, plan.latest.before));
@@ -83,7 +84,7 @@ export class ReadSession {
       endId: await this.endId(end.index),
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
-      ...(access && { snapshot: { found, maySave: access.maySave && stream.aggregateSnapshots.isAvailable } }),
+      ...(snapshot && { snapshot }),
     });
     try {
       await this.send(range, latest);
@@ -94,6 +95,16 @@ export class ReadSession {
       // The log speaks of records; the reader needs the event that it can go on with.
       throw error.code === 'POSITION_REMOVED' ? await removed(stream, 'the next event') : error;
     }
+  }
+
+  private async findSnapshot(access: SnapshotAccess, end: LogIndex): Promise<SnapshotStart> {
+    const { reader, stream } = this;
+    const snapshots = stream.aggregateSnapshots;
+    // Taken before the lookup, so that a discard in between invalidates the save that follows this read.
+    const { generation } = snapshots;
+    const stored = await reader.step(() => snapshots.find(access.key, end, reader));
+    const found = stored !== undefined && access.isTrusted(stored) ? stored : undefined;
+    return { found, maySave: access.maySave && snapshots.isAvailable, generation };
   }
 
   private async send(range: ReadRange, latest: LatestEvents | undefined): Promise<void> {

@@ -182,6 +182,7 @@ export class EventUseCases {
             { stream: request.stream, snapshotKey, globs: request.filter?.globs ?? [] },
             caller,
             scope,
+            this.options.view,
           );
     const onSent = (events: number, bytes: number): void => {
       metrics.eventsOut.inc(events);

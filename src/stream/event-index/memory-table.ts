@@ -61,7 +61,8 @@ export class MemoryTable implements IndexPart, KeyCursor {
         if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
       }
     }
-    if (record.kind === 'aggregate-snapshot') this.put(snapshotEntry(record, this.copies));
+    if (record.kind === 'aggregate-snapshot' || record.kind === 'attributed-snapshot')
+      this.put(snapshotEntry(record, this.copies));
     for (const key of scheduleKeysOf(record)) {
       // The key holds all the information, so the posting only names the record.
       const entry = new KeyEntry(key, record.index);

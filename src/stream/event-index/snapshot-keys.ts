@@ -1,4 +1,4 @@
-import { ByteSource } from '../../base/index.js';
+import { ByteSource, LIMITS } from '../../base/index.js';
 import { type AggregateSnapshot, decodeAggregateSnapshot } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import { appendChecksum } from './block.js';
@@ -7,15 +7,12 @@ import { KEY_KINDS } from './keys.js';
 import { firstPosting, type IndexPart, type Posting, type Span } from './posting.js';
 import { type CopyTarget, KeyEntry } from './record-keys.js';
 
-/** Larger snapshots are not copied, and are read from the log. */
-const COPIED_BYTES = 4096;
-
 /** The posting of an aggregate snapshot. Its counter is that of the first event in the state. */
 export function snapshotEntry({ index, payload }: LogRecord, { sink, address, seed }: CopyTarget): KeyEntry {
   const { key, firstCounter } = decodeAggregateSnapshot(payload);
   const entry = new KeyEntry(indexKeyOf(key), index);
   entry.add(firstCounter, 0);
-  if (payload.byteLength > COPIED_BYTES) return entry;
+  if (payload.byteLength > LIMITS.aggregateSnapshotCopyBytes) return entry;
   const start = sink.byteLength;
   sink.prefixed(payload);
   appendChecksum(sink, start, seed);

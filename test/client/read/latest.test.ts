@@ -17,6 +17,7 @@ test('a tail with latest resumes with it until it has caught up, and then after 
             firstCounter: 1,
             snapshot: undefined,
             maySaveSnapshot: false,
+            snapshotGeneration: 0,
           },
         },
       },

@@ -25,6 +25,7 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'AccessService/RevokeApiKey': 'admin',
   'AccessService/RotateApiKey': 'admin',
   'AccessService/SetPassword': 'admin',
+  'AggregateService/DiscardSnapshots': 'manage',
   // It also needs append for the globs in the request.
   'AggregateService/SaveSnapshot': 'read',
   'BackupService/ReadCatalogue': 'admin',
@@ -104,7 +105,8 @@ const STANDARD = ['/grpc.health.v1.Health/Check', '/grpc.reflection.v1.ServerRef
 const ANYWHERE = new Set(['EventService/Produce', 'StreamService/ListStreams']);
 /** … and these give a caller what is among its namespaces. */
 const NARROWED = new Set([
-  ...Object.keys(NEEDED).filter((method) => /^(Aggregate|Projection)Service/.test(method)),
+  ...Object.keys(NEEDED).filter((method) => method.startsWith('ProjectionService/')),
+  'AggregateService/SaveSnapshot',
   'EventService/Append',
   'EventService/Get',
   'EventService/OpenProducer',

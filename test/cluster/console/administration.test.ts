@@ -6,6 +6,7 @@ import { consoleUrl, MARKUP, PHONE, type Tab } from '../../support/browser/tab.j
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
+import { load } from '../derived/fixture.js';
 
 const PASSWORD = `long ${MARKUP}`;
 
@@ -51,6 +52,13 @@ describe('the console on a secured cluster', () => {
     await tab.page.goBack();
     await tab.submit('Delete');
     await tab.sees('No channels');
+    assert.deepEqual(
+      [await load(client, { every: 1 }, '/other'), await load(client, {}, '/other')],
+      ['1 of 1', '0 of 1'],
+    );
+    await tab.submit('Discard snapshots');
+    await tab.sees('Discarded the snapshots of orders');
+    assert.equal(await load(client, {}, '/other'), '1 of 1');
     await tab.button('Delete stream').click();
     await tab.fill({ "Type the stream's name to confirm": 'order' });
     assert.ok(await tab.button('Delete', tab.dialog).isDisabled());

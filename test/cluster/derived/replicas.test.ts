@@ -27,6 +27,8 @@ async function throughEveryNode(cluster: Cluster): Promise<void> {
   for (const { address } of cluster.nodes) {
     const connect = () => cluster.client({ stream: 'single', hosts: address, followLeader: false });
     await saveSnapshots(connect);
+    await connect().discardSnapshots();
+    assert.deepEqual([await load(connect()), await load(connect(), LARGE)], ['5 of 5', '5 of 5']);
     const projection = connect().projection('p', { glob: '/a/*' });
     const database = new Database();
     await projection.rebuild();
@@ -70,6 +72,7 @@ async function invalidSnapshots(cluster: Cluster, lastId: string): Promise<void>
     firstCounter: 1,
     lastId,
     state: Buffer.of(1),
+    snapshotGeneration: 0,
   };
   const save = (fields: object) =>
     raw.unaryOf(proto.AggregateServiceDefinition, 'saveSnapshot', { ...valid, ...fields });
@@ -83,6 +86,14 @@ async function invalidSnapshots(cluster: Cluster, lastId: string): Promise<void>
   } finally {
     raw.close();
   }
+}
+
+async function discardByCommand(cluster: Cluster): Promise<void> {
+  const connect = () => cluster.client({ stream: 'single' });
+  await saveSnapshots(connect);
+  const { stdout } = await cluster.command(cluster.node(2), ['stream', 'discard-snapshots', 'single', '--json']);
+  assert.deepEqual(JSON.parse(stdout), { name: 'single', discarded: true });
+  assert.equal(await load(connect()), '5 of 5');
 }
 
 async function lostLeader(cluster: Cluster): Promise<void> {
@@ -114,6 +125,7 @@ test(
   withReadyCluster({}, async (cluster, context) => {
     const lastId = await fill(cluster.client(), '/a/1', 5);
     await context.test('work through nodes without a replica', () => throughEveryNode(cluster));
+    await context.test('the CLI discards snapshots', () => discardByCommand(cluster));
     await context.test('a stale instance commits nothing', () => staleInstance(cluster));
     await context.test('survive the loss and restart of the leader', () => lostLeader(cluster));
     await context.test('invalid snapshots are rejected', () => invalidSnapshots(cluster, lastId));

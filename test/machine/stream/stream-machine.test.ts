@@ -16,6 +16,7 @@ import {
   checkSettingsChanges,
   decodeLogBegin,
   decodeSettings,
+  discardSnapshotsCommand,
   groupCommand,
   logBeginCommand,
   NO_BOUND,
@@ -141,6 +142,8 @@ test('an encoded state goes on where it was taken, whatever the records', () => 
     fc.tuple(fc.nat(30), fc.nat(15)).map(([first, index]) => logBegin(first, index)),
     fc.tuple(fc.constantFrom('a', 'A', 'b'), fc.boolean()).map(([name, isMade]) => channel(name, isMade)),
     fc.constantFrom('a', 'A', 'b').map(projection),
+    fc.nat(9000).map((bytes): Step => ({ kind: 'attributed-snapshot', eventCount: 0, payload: new Uint8Array(bytes) })),
+    fc.constant<Step>(discardSnapshotsCommand(LEADER)),
     fc
       .tuple(fc.constantFrom('a', 'A', 'b'), fc.constantFrom('create', 'set', 'delete'))
       .map(([name, action]) => webhook(name, action)),

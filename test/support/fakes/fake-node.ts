@@ -250,6 +250,7 @@ export class FakeNode {
         value: {
           snapshot: undefined,
           maySaveSnapshot: false,
+          snapshotGeneration: 0,
           incarnation: this.log.incarnation,
           endId: log.lastId,
           confirmed: this.confirmed,

@@ -15,9 +15,18 @@ export interface SaveSnapshotRequest {
   firstCounter: number;
   lastId: string;
   state: Uint8Array;
+  snapshotGeneration: number;
 }
 
 export interface SaveSnapshotResponse {
+  overLimit: boolean;
+}
+
+export interface DiscardSnapshotsRequest {
+  stream: string;
+}
+
+export interface DiscardSnapshotsResponse {
 }
 
 function createBaseSaveSnapshotRequest(): SaveSnapshotRequest {
@@ -29,6 +38,7 @@ function createBaseSaveSnapshotRequest(): SaveSnapshotRequest {
     firstCounter: 0,
     lastId: "",
     state: new Uint8Array(0),
+    snapshotGeneration: 0,
   };
 }
 
@@ -54,6 +64,9 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
     }
     if (message.state.length !== 0) {
       writer.uint32(58).bytes(message.state);
+    }
+    if (message.snapshotGeneration !== 0) {
+      writer.uint32(64).int64(message.snapshotGeneration);
     }
     return writer;
   },
@@ -127,6 +140,14 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
             message.state = reader.bytes();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.snapshotGeneration = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -141,11 +162,14 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
 };
 
 function createBaseSaveSnapshotResponse(): SaveSnapshotResponse {
-  return {};
+  return { overLimit: false };
 }
 
 export const SaveSnapshotResponse: MessageFns<SaveSnapshotResponse> = {
-  encode(_: SaveSnapshotResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: SaveSnapshotResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.overLimit !== false) {
+      writer.uint32(8).bool(message.overLimit);
+    }
     return writer;
   },
 
@@ -159,6 +183,95 @@ export const SaveSnapshotResponse: MessageFns<SaveSnapshotResponse> = {
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseSaveSnapshotResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.overLimit = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiscardSnapshotsRequest(): DiscardSnapshotsRequest {
+  return { stream: "" };
+}
+
+export const DiscardSnapshotsRequest: MessageFns<DiscardSnapshotsRequest> = {
+  encode(message: DiscardSnapshotsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiscardSnapshotsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiscardSnapshotsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDiscardSnapshotsResponse(): DiscardSnapshotsResponse {
+  return {};
+}
+
+export const DiscardSnapshotsResponse: MessageFns<DiscardSnapshotsResponse> = {
+  encode(_: DiscardSnapshotsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiscardSnapshotsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiscardSnapshotsResponse();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -185,6 +298,14 @@ export const AggregateServiceDefinition = {
       requestType: SaveSnapshotRequest as typeof SaveSnapshotRequest,
       requestStream: false,
       responseType: SaveSnapshotResponse as typeof SaveSnapshotResponse,
+      responseStream: false,
+      options: {},
+    },
+    discardSnapshots: {
+      name: "DiscardSnapshots",
+      requestType: DiscardSnapshotsRequest as typeof DiscardSnapshotsRequest,
+      requestStream: false,
+      responseType: DiscardSnapshotsResponse as typeof DiscardSnapshotsResponse,
       responseStream: false,
       options: {},
     },

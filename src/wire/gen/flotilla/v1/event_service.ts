@@ -142,6 +142,7 @@ export interface ReadStarted {
   firstCounter: number;
   snapshot: AggregateSnapshot | undefined;
   maySaveSnapshot: boolean;
+  snapshotGeneration: number;
 }
 
 export interface CaughtUp {
@@ -1526,7 +1527,15 @@ export const ReadResponse: MessageFns<ReadResponse> = {
 };
 
 function createBaseReadStarted(): ReadStarted {
-  return { incarnation: "", endId: "", confirmed: false, firstCounter: 0, snapshot: undefined, maySaveSnapshot: false };
+  return {
+    incarnation: "",
+    endId: "",
+    confirmed: false,
+    firstCounter: 0,
+    snapshot: undefined,
+    maySaveSnapshot: false,
+    snapshotGeneration: 0,
+  };
 }
 
 export const ReadStarted: MessageFns<ReadStarted> = {
@@ -1548,6 +1557,9 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.maySaveSnapshot !== false) {
       writer.uint32(88).bool(message.maySaveSnapshot);
+    }
+    if (message.snapshotGeneration !== 0) {
+      writer.uint32(96).int64(message.snapshotGeneration);
     }
     return writer;
   },
@@ -1611,6 +1623,14 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.maySaveSnapshot = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.snapshotGeneration = longToNumber(reader.int64());
             continue;
           }
         }

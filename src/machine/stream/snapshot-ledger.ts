@@ -1,0 +1,100 @@
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
+import type { Decision } from '../state-machine.js';
+import type { SnapshotCommand, StreamSettings } from './commands.js';
+
+/** The size of the snapshots after the previous range, up to and including a record. */
+type Range = readonly [lastIndex: number, bytes: number];
+
+/** What a stream's state knows about its aggregate snapshots. Its size does not depend on their number. */
+export interface SnapshotLedger {
+  /** The first log index after the latest discard. Snapshots in earlier records are invalid. */
+  readonly validFrom: number;
+  /** The space that `attributed-snapshot` records take in the retained log, in log order. */
+  readonly ranges: readonly Range[];
+}
+
+export const EMPTY_LEDGER: SnapshotLedger = { validFrom: 1, ranges: [] };
+
+/** The space that a snapshot takes in the log and the index. */
+export function snapshotCost(payloadBytes: number): number {
+  const copies = payloadBytes <= LIMITS.aggregateSnapshotCopyBytes ? 2 : 1;
+  return copies * payloadBytes + LIMITS.aggregateSnapshotOverheadBytes;
+}
+
+/** The space that all snapshots in the retained log may take. */
+export function snapshotBudget({ maxBytes = Infinity, maxEvents = Infinity }: StreamSettings = {}): number {
+  return Math.min(maxBytes, maxEvents * LIMITS.aggregateSnapshotBytes);
+}
+
+export function ledgerAfterSave(ledger: SnapshotLedger, index: LogIndex, payloadBytes: number): SnapshotLedger {
+  const ranges: Range[] = [...ledger.ranges, [index, snapshotCost(payloadBytes)]];
+  if (ranges.length > LIMITS.aggregateSnapshotRanges) mergeSmallestPair(ranges);
+  return { validFrom: ledger.validFrom, ranges };
+}
+
+/** Discarded snapshots stay in the log, so they still count. */
+export function ledgerAfterDiscard({ ranges }: SnapshotLedger, index: LogIndex): SnapshotLedger {
+  return { validFrom: index + 1, ranges };
+}
+
+/** A range counts until retention has removed all of it, so the total is never too low. */
+export function ledgerAfterRetention({ validFrom, ranges }: SnapshotLedger, removedThrough: LogIndex): SnapshotLedger {
+  return { validFrom, ranges: ranges.filter(([lastIndex]) => lastIndex > removedThrough) };
+}
+
+/** The smallest pair holds at most 1/32 of the total, which limits how late its space is released. */
+function mergeSmallestPair(ranges: Range[]): void {
+  const pairs = ranges.slice(1).map(([lastIndex, bytes], at): Range => [lastIndex, bytes + (ranges[at]?.[1] ?? 0)]);
+  const smallest = pairs.reduce((least, pair) => (pair[1] < least[1] ? pair : least));
+  ranges.splice(pairs.indexOf(smallest), 2, smallest);
+}
+
+/** The leader did not append a snapshot. Snapshots are a cache, so this is not reported as a failure. */
+export class SkippedSnapshot extends FlotillaError {
+  readonly reason: 'over-limit' | 'outdated';
+
+  constructor(reason: SkippedSnapshot['reason']) {
+    super('NOT_READY', `the snapshot was not saved: ${reason}`);
+    this.reason = reason;
+  }
+}
+
+/** Checks snapshots against the ledger as it will be at the end of the leader's log. */
+export class SnapshotAdmission {
+  /** The snapshots of this term that are not applied yet. */
+  private pending: Range[] = [];
+  private validFrom = 0;
+
+  decide(command: SnapshotCommand, settings: StreamSettings | undefined, ledger = EMPTY_LEDGER): Decision {
+    const { kind, generation, lastIndex, payloadBytes } = command;
+    const validFrom = Math.max(this.validFrom, ledger.validFrom);
+    // Without a generation, only an event after the discard proves that the load did not start from a discarded state.
+    if (generation === 0 ? lastIndex < validFrom : generation !== validFrom) return skip('outdated');
+    const budget = snapshotBudget(settings);
+    if (budget === Infinity) return { kind: 'append' };
+    // Release 0.2.0 applies this kind too, so the ledger cannot count it.
+    if (kind === 'aggregate-snapshot') return skip('outdated');
+    const used = sizeOf(ledger.ranges) + sizeOf(this.pending);
+    return used + snapshotCost(payloadBytes) <= budget ? { kind: 'append' } : skip('over-limit');
+  }
+
+  saved(index: LogIndex, payloadBytes: number): void {
+    this.pending.push([index, snapshotCost(payloadBytes)]);
+  }
+
+  discarded(index: LogIndex): void {
+    this.validFrom = index + 1;
+  }
+
+  applied(appliedIndex: LogIndex): void {
+    if (this.pending.length > 0) this.pending = this.pending.filter(([index]) => index > appliedIndex);
+  }
+}
+
+function sizeOf(ranges: readonly Range[]): number {
+  return ranges.reduce((sum, [, bytes]) => sum + bytes, 0);
+}
+
+function skip(reason: SkippedSnapshot['reason']): Decision {
+  return { kind: 'refuse', error: new SkippedSnapshot(reason), isCertain: true };
+}

@@ -1,0 +1,54 @@
+import { actorId, counter, type Random } from '../../base/index.js';
+import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { Cluster } from '../runtime/cluster.js';
+
+/** The share of runs that have aggregate snapshots. */
+const SHARE = 0.4;
+
+/** Saves and discards aggregate snapshots. All replicas must reach the same ledger, also from a checkpoint. */
+export class SnapshotSaves {
+  private readonly cluster: Cluster;
+  private readonly random: Random;
+
+  constructor(cluster: Cluster, random: Random) {
+    this.cluster = cluster;
+    this.random = random;
+  }
+
+  begin(): void {
+    if (this.random() < SHARE) this.next();
+  }
+
+  private next(): void {
+    const { cluster } = this;
+    cluster.after(100 + this.below(1000), () => {
+      if (cluster.calm) return;
+      this.next();
+      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.change(stream));
+    });
+  }
+
+  private change({ group, state, aggregateSnapshots }: Stream): void {
+    const snapshot = {
+      key: Uint8Array.of(this.below(4)),
+      firstCounter: state.begin.firstCounter,
+      lastId: { counter: counter(state.nextCounter - 1), actor: actorId(1) },
+      lastIndex: state.appliedIndex,
+      state: new Uint8Array(this.below(300)),
+      account: 'cluster',
+    };
+    const command =
+      this.random() < 0.2
+        ? discardSnapshotsCommand(group.self)
+        : snapshotCommand(group.self, snapshot, aggregateSnapshots.generation);
+    group.execute(command).then(
+      () => void this.cluster.figures.aggregateSnapshots++,
+      (error: unknown) => error instanceof SkippedSnapshot || this.cluster.expectRefusal(error),
+    );
+  }
+
+  private below(count: number): number {
+    return Math.floor(this.random() * count);
+  }
+}
