@@ -9,6 +9,7 @@ import {
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
+  rethrowEnvironmentFailure,
 } from '../storage/disk/index.js';
 import { lockDirectory, nodeDisk } from '../storage/level/index.js';
 import {
@@ -165,6 +166,7 @@ export class BackupFolder {
       return openRecord(bytes);
     } catch (error) {
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
+      rethrowEnvironmentFailure(error);
       throw this.damage(file, messageOf(error), error);
     }
   }

@@ -8,6 +8,7 @@ import { StreamMachine } from '../machine/stream/index.js';
 import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
+import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
@@ -92,7 +93,7 @@ async function withStoppedGroup<Result>(
   action: (log: StreamLog) => Promise<Result>,
 ): Promise<Result> {
   // Of a damaged identity no more is known; the log may be whole all the same.
-  const found = await readIdentity(path).catch(() => undefined);
+  const found = await readIdentity(path).catch(rethrowEnvironmentFailure);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
   if (await isThere(quarantineNotePath(groupsPath, group)))
@@ -116,7 +117,7 @@ async function withStoppedGroup<Result>(
 
 /** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */
 export async function heldClusterState(held: HeldNode): Promise<ClusterState> {
-  const identity = await readIdentity(held.path).catch(() => undefined);
+  const identity = await readIdentity(held.path).catch(rethrowEnvironmentFailure);
   if (identity !== undefined && needsMigration(identity)) return ClusterMachine.initial().state;
   return await withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
 }

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { GroupId, LogIndex } from '../base/index.js';
 import { olderCopyOf } from '../storage/directory/index.js';
-import { type Disk, readSlots } from '../storage/disk/index.js';
+import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import {
   beginOf,
   hardStatePath,
@@ -97,7 +97,7 @@ async function viewSegments(
   beginIndex: LogIndex | undefined,
 ): Promise<FoundSegment[] | undefined> {
   const segments = await segmentsInForce(disk, path, group, beginIndex);
-  const names = await disk.list(segments).catch(() => undefined);
+  const names = await listIfPresent(disk, segments);
   if (names === undefined) return undefined;
   const found: FoundSegment[] = [];
   for (const name of names.sort()) {
@@ -144,6 +144,7 @@ async function look<Content>(reading: Promise<Content | undefined>): Promise<Fou
     const content = await reading;
     return content === undefined ? { kind: 'missing' } : { kind: 'sound', content };
   } catch (why) {
+    rethrowEnvironmentFailure(why);
     return { kind: 'damaged', why };
   }
 }

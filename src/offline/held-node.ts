@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { type ActorId, actorId, FlotillaError, LIMITS, messageOf } from '../base/index.js';
 import { requireKnownFormats } from '../migrate/index.js';
 import { nodePathOf } from '../storage/directory/index.js';
-import type { DiskDatabase } from '../storage/disk/index.js';
+import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.js';
 import { isThere, lockDirectory, openLevelDatabase, withMirror, withOriginalPath } from '../storage/level/index.js';
 
 /** Identifies a stopped node. */
@@ -48,9 +48,15 @@ export async function withHeldNode<Result>(
 
 /** Runs `action` with an empty temporary directory, which is removed afterwards. */
 export async function withScratch<Result>(action: (scratchPath: string) => Promise<Result>): Promise<Result> {
-  const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-'));
+  const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-')).catch((error: unknown) => {
+    throw new EnvironmentFailure(`cannot use the temporary directory ${tmpdir()} (set TMPDIR to another one)`, error);
+  });
   try {
     return await action(scratchPath);
+  } catch (error) {
+    const isExplained = error instanceof FlotillaError && error.code !== 'DATA_LOSS' && error.code !== 'INTERNAL';
+    if (isExplained || !isEnvironmentFailure(error)) throw error;
+    throw new EnvironmentFailure(`the command could not finish (its temporary directory is ${tmpdir()})`, error);
   } finally {
     await rm(scratchPath, { recursive: true, force: true });
   }

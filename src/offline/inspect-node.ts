@@ -20,7 +20,7 @@ import {
   type Predecessor,
   readIdentity,
 } from '../storage/directory/index.js';
-import { unlessDamaged } from '../storage/disk/index.js';
+import { listIfPresent, rethrowEnvironmentFailure, unlessDamaged } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
@@ -91,9 +91,9 @@ export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNo
   return await withHeldNode(node, async (held) => {
     const { path, actor, scratchPath } = held;
     // Where the catalogue is damaged, the groups have to be told apart by their numbers.
-    const cluster = await heldClusterState(held).catch(() => undefined);
+    const cluster = await heldClusterState(held).catch(rethrowEnvironmentFailure);
     const streams = cluster?.streams ?? [];
-    const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
+    const names = (await listIfPresent(nodeDisk, groupsPathOf(path))) ?? [];
     // To tell of damage is left to verify.
     const journaled = await unlessDamaged(readJournal(nodeDisk, groupsPathOf(path)));
     const groups: InspectedGroup[] = [];
@@ -125,6 +125,7 @@ async function identityOf(path: string): Promise<ShownIdentity | string> {
     const { secret: __, ...former } = predecessor;
     return { ...shown, predecessor: former, successorOf: former };
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     return messageOf(error);
   }
 }
@@ -178,6 +179,7 @@ async function inspectSegment(
     try {
       await scan.run(directory, scratchPath);
     } catch (error) {
+      rethrowEnvironmentFailure(error);
       why = messageOf(error);
     }
     const [damage] = scan.damages;

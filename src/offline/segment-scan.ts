@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../base/index.js';
-import type { DatabaseEntry } from '../storage/disk/index.js';
+import { type DatabaseEntry, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { databasePath, SegmentContents } from '../storage/segment/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../wire/index.js';
 import { withDatabase } from './held-node.js';
@@ -47,6 +47,7 @@ export class SegmentScan {
         });
       } catch (error) {
         if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
+        rethrowEnvironmentFailure(error);
         this.note(this.next, this.next, `this and later records can't be read: ${messageOf(error)}`);
       }
     });
@@ -83,6 +84,7 @@ export class SegmentScan {
     } catch (error) {
       // A newer version's record is no damage, but nothing that this version can say anything of.
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
+      rethrowEnvironmentFailure(error);
       this.note(index, index, 'damaged');
     }
     return undefined;

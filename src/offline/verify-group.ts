@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { FlotillaError, type LogIndex, messageOf } from '../base/index.js';
+import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { type JournaledRecords, journaledAfter, type Marker } from '../storage/log/index.js';
 import {
   type ContentsSummary,
@@ -180,6 +181,7 @@ export class GroupVerification {
       await scan.run(directory, this.scratchPath);
     } catch (error) {
       if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
+      rethrowEnvironmentFailure(error);
       this.damaged(databasePath(directory), messageOf(error), remedy);
     }
     this.records += scan.records;
@@ -232,6 +234,7 @@ export class GroupVerification {
         this.bytes += bytes.byteLength;
       }
     } catch (error) {
+      rethrowEnvironmentFailure(error);
       this.damaged(this.view.path, messageOf(error));
     }
   }

@@ -12,7 +12,7 @@ import {
   readPlan,
   setAsideFolders,
 } from '../storage/directory/index.js';
-import { isRemoved } from '../storage/disk/index.js';
+import { isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import {
   isUnfinished,
@@ -55,7 +55,7 @@ export async function verifyNode(
     const identity = await verifyNodeFiles(path, actor, damages, notes);
     for (const folder of await setAsideFolders(path))
       notes.push(`${folder.path} was quarantined; it may hold the only copy of a stream`);
-    const names = await nodeDisk.list(groupsPathOf(path)).catch(() => []);
+    const names = (await listIfPresent(nodeDisk, groupsPathOf(path))) ?? [];
     for (const name of names)
       if (isUnfinished(name) || isRemoved(name))
         notes.push(`${join(groupsPathOf(path), name)} is left over; the next start removes it`);
@@ -116,6 +116,7 @@ async function verifyNodeFiles(
   notes: string[],
 ): Promise<NodeIdentity | undefined> {
   const note = (file: string, remedy: Remedy) => (error: unknown) => {
+    rethrowEnvironmentFailure(error);
     damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy });
     return undefined;
   };
@@ -127,7 +128,7 @@ async function verifyNodeFiles(
   if (plan !== undefined)
     notes.push('a recovery or repair was interrupted: run "flotilla cluster recover" or "flotilla repair" again');
   const groupsPath = groupsPathOf(path);
-  for (const name of await nodeDisk.list(groupsPath).catch(() => []))
+  for (const name of (await listIfPresent(nodeDisk, groupsPath)) ?? [])
     await new Tombstones(nodeDisk, groupsPath).load([name]).catch(note(join(groupsPath, name), 'replace'));
   // Made anew from the log and from the next hellos.
   await readKnownMembers(nodeDisk, path).catch(note(join(path, 'known-members'), 'start'));
@@ -144,6 +145,7 @@ async function verifyJournal(
     return await readJournal(nodeDisk, groupsPath, identity);
   } catch (error) {
     if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
+    rethrowEnvironmentFailure(error);
     const file = journalPath(groupsPath);
     damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy: 'replace' });
     return new Map();

@@ -3,6 +3,7 @@ export * from './budgeted-disk.js';
 export * from './descriptors.js';
 export * from './disk.js';
 export * from './durable-files.js';
+export * from './environment-failure.js';
 export * from './guard-formats.js';
 export * from './node-files.js';
 export * from './pooled-handle.js';

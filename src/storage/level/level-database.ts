@@ -2,7 +2,14 @@ import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.js';
 import { Semaphore } from '../../raft-group/index.js';
-import { type DatabaseEntry, type DatabaseOptions, type DiskDatabase, logSizesIn, pooledReads } from '../disk/index.js';
+import {
+  type DatabaseEntry,
+  type DatabaseOptions,
+  type DiskDatabase,
+  logSizesIn,
+  pooledReads,
+  rethrowEnvironmentFailure,
+} from '../disk/index.js';
 import { type LiveTable, liveTables } from './manifest.js';
 import { requireLosslessRecovery } from './recovery-check.js';
 import { type Hole, inspect, without } from './table-check.js';
@@ -39,7 +46,7 @@ const SMALL_TABLE_BYTES = 1024 * 1024;
 
 /** A LevelDB that was written to has a table or a byte of write-ahead log. */
 export async function levelDatabaseIsEmpty(path: string): Promise<boolean> {
-  const files = await readdir(path).catch(() => []);
+  const files = (await readdir(path).catch(rethrowEnvironmentFailure)) ?? [];
   if (files.some((file) => file.endsWith('.ldb') || file.endsWith('.sst'))) return false;
   return (await logSizesIn(path)).every((bytes) => bytes === 0);
 }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
-import { systemCodeOf } from '../disk/index.js';
+import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo } from './format.js';
 import { parseLogFile } from './log-format.js';
 
@@ -28,6 +28,7 @@ export async function liveTables(directory: string): Promise<LiveTable[]> {
     if (fault?.kind === 'corrupt') throw new RangeError(`the manifest is corrupt at byte ${fault.offset}`);
     for (const edit of records) applyEdit(directory, tables, new FormatReader(edit));
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     const code = systemCodeOf(error) ?? '';
     if (!(error instanceof RangeError) && !UNREADABLE.includes(code)) throw error;
     throw new FlotillaError('DATA_LOSS', `${directory} can't be opened: ${messageOf(error)}`, { cause: error });

@@ -1,7 +1,7 @@
-import { copyFile, mkdir, readdir, rm, stat, symlink } from 'node:fs/promises';
+import { copyFile, mkdir, open, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
-import { systemCodeOf, unlessDamaged } from '../disk/index.js';
+import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDamaged } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 
 /**
@@ -17,19 +17,45 @@ export async function withMirror<Result>(
 ): Promise<Result> {
   if (!(await isThere(path))) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
   try {
-    await mirror(path, view);
-    return await action(view);
-  } catch (error) {
-    throw withOriginalPath(error, view, path);
+    await mirror(path, view).catch(async (error: unknown) => {
+      // A fault in the scratch directory has the same error codes as one in the node's files.
+      if (!isEnvironmentFailure(error)) await requireReadable(path);
+      throw copyFailure(error, view, path);
+    });
+    return await action(view).catch(async (error: unknown) => {
+      if (!(await isThere(view))) throw copyFailure(new Error('the copy was removed'), view, path);
+      throw withOriginalPath(error, view, path);
+    });
   } finally {
-    await rm(view, { recursive: true, force: true });
+    await rm(view, { recursive: true, force: true }).catch(() => undefined);
   }
 }
 
-/** It is the node's folder that people know. */
+/** Reports a finding in a mirror under the node's own path. Only corruption becomes DATA_LOSS. */
 export function withOriginalPath(error: unknown, view: string, path: string): FlotillaError {
+  if (error instanceof EnvironmentFailure) return error;
+  const isCorrupt = ['LEVEL_CORRUPTION', 'EISDIR'].includes(systemCodeOf(error) ?? '');
+  if (isEnvironmentFailure(error) || !(isCorrupt || error instanceof FlotillaError))
+    return copyFailure(error, view, path);
   const code = error instanceof FlotillaError ? error.code : 'DATA_LOSS';
   return new FlotillaError(code, messageOf(error).replaceAll(view, path), { cause: error });
+}
+
+function copyFailure(error: unknown, view: string, path: string): EnvironmentFailure {
+  return new EnvironmentFailure(`cannot read ${path} through its scratch copy in ${view}`, error);
+}
+
+/** Rejects with DATA_LOSS if a file that a mirror copies cannot be read. */
+async function requireReadable(path: string): Promise<void> {
+  try {
+    for (const entry of await readdir(path, { withFileTypes: true })) {
+      if (entry.isDirectory()) await requireReadable(join(path, entry.name));
+      else if (!NOT_NEEDED.test(entry.name)) await readFile(join(path, entry.name));
+    }
+  } catch (cause) {
+    if (cause instanceof FlotillaError || isEnvironmentFailure(cause)) throw cause;
+    throw new FlotillaError('DATA_LOSS', `${path} can't be read: ${messageOf(cause)}`, { cause });
+  }
 }
 
 async function mirror(path: string, view: string): Promise<void> {
@@ -39,16 +65,18 @@ async function mirror(path: string, view: string): Promise<void> {
   const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDamaged(liveTables(resolve(path))) : [];
   for (const entry of entries) {
     const [from, to] = [resolve(path, entry.name), join(view, entry.name)];
+    // LevelDB silently skips a write-ahead log that it cannot open, and its records would seem to be lost.
+    if (entry.isFile() && entry.name.endsWith('.log')) await (await open(from, 'r')).close();
     if (entry.isDirectory()) await mirror(from, to);
     else if (ONLY_READ.test(entry.name) || tables?.some((table) => table.path === from)) await symlink(from, to);
-    else if (!OWN_TO_A_PROCESS.test(entry.name)) await copyFile(from, to);
+    else if (!NOT_NEEDED.test(entry.name)) await copyFile(from, to);
   }
 }
 
 /** Files that a start may replace or delete, but never writes in place. */
 const ONLY_READ = /^(\d+\.log|header|footer|checkpoint|namespaces)$/;
-/** LevelDB's lock and its log for people. */
-const OWN_TO_A_PROCESS = /^(LOCK|LOG|LOG\.old)$/;
+/** LevelDB's lock and diagnostic log, and the files of the event index. */
+const NOT_NEEDED = /^(LOCK|LOG|LOG\.old|.*\.keys|.*\.events)$/;
 
 export async function isThere(path: string): Promise<boolean> {
   try {

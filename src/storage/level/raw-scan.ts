@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { uncompress } from 'snappyjs';
 import { viewOf } from '../../base/index.js';
-import { systemCodeOf } from '../disk/index.js';
+import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo, masked, maskedChecksum } from './format.js';
 import { dataBlocks, TableDamage, TableFile } from './table-check.js';
 
@@ -123,7 +123,8 @@ function contentOf(block: Buffer): Uint8Array {
   try {
     const content = uncompress(stored, EXPANSION_MAX * stored.byteLength);
     return content.byteLength > 0 ? content : block;
-  } catch {
+  } catch (error) {
+    rethrowEnvironmentFailure(error);
     // The block is either not compressed or too corrupt to decompress.
     return block;
   }
@@ -146,6 +147,7 @@ function addVersions(block: Uint8Array, versions: Versions): void {
       if (sequence > (versions.get(index)?.sequence ?? -1n)) versions.set(index, { sequence, value });
     }
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     // A search by checksum also finds the filter block, which has another layout.
     if (!(error instanceof RangeError)) throw error;
   }

@@ -1,7 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { uncompress } from 'snappyjs';
 import { FlotillaError, messageOf, present, viewOf } from '../../base/index.js';
-import { logSizesIn, systemCodeOf } from '../disk/index.js';
+import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo, maskedChecksum } from './format.js';
 import type { LiveTable } from './manifest.js';
 
@@ -177,6 +177,7 @@ export async function dataBlocks(file: TableFile, table: LiveTable): Promise<Dat
       return block;
     });
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     throw error instanceof RangeError ? new TableDamage(`its index can't be read: ${error.message}`) : error;
   }
 }
@@ -209,6 +210,7 @@ export async function soundBlock(file: TableFile, { offset, bytes }: Block): Pro
   try {
     return read[bytes] === UNCOMPRESSED ? block : uncompress(block);
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     throw new TableDamage(`the block at ${offset} is not valid Snappy data: ${messageOf(error)}`);
   }
 }

@@ -3,7 +3,7 @@ import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/
 import type { TermStart } from '../../raft/index.js';
 import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.js';
 import { type IndexedMembership, isSamePlace, type LogPlace, type LogTail } from '../../wire/index.js';
-import { type Disk, isRemoved, removeDirectories, unlessDamaged } from '../disk/index.js';
+import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDamaged } from '../disk/index.js';
 import {
   type ContentsSummary,
   type DatabaseSettings,
@@ -143,6 +143,7 @@ async function namesIn(disk: Disk, path: string): Promise<string[]> {
   try {
     return await disk.list(path);
   } catch (error) {
+    rethrowEnvironmentFailure(error);
     throw new FlotillaError('DATA_LOSS', `${path} can't be read: the log is missing`, { cause: error });
   }
 }
