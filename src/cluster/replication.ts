@@ -214,7 +214,9 @@ export class Replication {
   }
 
   private takesPart(group: GroupId): boolean {
-    return this.streams.get(group)?.group.members.takesPart === true;
+    const replica = this.streams.get(group)?.group;
+    // A diverged replica may hold the only copy of acknowledged events, so it is never retired.
+    return replica !== undefined && (replica.members.takesPart || replica.divergence !== undefined);
   }
 
   /** Whether the others do without this node's replica of a stream, as one of them says. */

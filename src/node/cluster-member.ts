@@ -11,6 +11,7 @@ import { processBudget, setAsideFolders } from '../storage/index.js';
 import { DEFAULT_GROUP, type HostedStream, inTurns, ReadTurns, type Stream } from '../stream/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
+import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
 import { instancesBefore, KnownCluster, storedState } from './known-cluster.js';
 import type { NodeParts } from './node-parts.js';
 import {
@@ -165,6 +166,10 @@ export class ClusterMember {
     ];
   }
 
+  get diverged(): DivergedReplica[] {
+    return divergedReplicas(this.replication);
+  }
+
   /** What an operator should see to, one sentence each. */
   get warnings(): readonly string[] {
     return [
@@ -208,6 +213,7 @@ export class ClusterMember {
 
   /** See `Streams` of src/service. */
   findStream(name: string): Stream | undefined {
+    this.requireNotDiverged(name);
     // Before the catalogue has any.
     if (name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP)) return this.stream;
     const { replication, options } = this;
@@ -223,6 +229,15 @@ export class ClusterMember {
     if (this.quarantined.has(entry.group)) this.quarantined.requireOtherCopy(entry);
     else if (isServedBy(stream, entry, options.self.actor)) return stream;
     throw this.elsewhere(entry);
+  }
+
+  /** A diverged replica would serve events whose ids the leader has given to others. */
+  private requireNotDiverged(name: string): void {
+    const { replication } = this;
+    const stream = name === DEFAULT_STREAM ? replication.streams.get(DEFAULT_GROUP) : replication.streamNamed(name);
+    const { id, divergence } = stream?.group ?? {};
+    if (id === undefined || divergence === undefined) return;
+    throw new FlotillaError('NOT_READY', describeDivergence(replication, id, divergence).report);
   }
 
   /** The refusal by which a call is passed on to the other members that have a stream. */
@@ -334,6 +349,10 @@ function replicationOver(
     group,
     observer: {
       appended: ({ bytes }) => space.take(bytes.byteLength),
+      diverged: (divergence) => {
+        const { stream, report } = describeDivergence(replication, group, divergence);
+        raftLogger.error({ group, stream, ...divergence }, report);
+      },
       ...observeGroup(self.actor, metrics, raftLogger, group, (term) =>
         onElected(term, streamOf(replication.cluster.state, group)?.name),
       ),

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../base/index.js';
+import { FlotillaError, LIMITS } from '../base/index.js';
 import type { ClusterMember } from './cluster-member.js';
 
 const POLL_MS = 10;
@@ -18,6 +18,8 @@ export class MemberReadiness {
   /** Empty if the member is ready. */
   get reasons(): string[] {
     const { obstacles } = this;
+    const diverged = this.member.diverged.slice(0, LIMITS.streamsInWarning).map(({ report }) => report);
+    if (diverged.length > 0) return [...diverged, ...obstacles];
     return obstacles.length > 0 || this.hasCaughtUp ? obstacles : ['catching up with the cluster metadata'];
   }
 

@@ -16,7 +16,7 @@ import { LogCutter } from './log/log-cutter.js';
 import { Replicator } from './log/replicator.js';
 import { Snapshots } from './log/snapshots.js';
 import { Members } from './members.js';
-import type { LinkState } from './ports.js';
+import type { Divergence, LinkState } from './ports.js';
 import { AdmissionQueue } from './requests/admission-queue.js';
 import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
 import { Proposer } from './requests/proposer.js';
@@ -59,6 +59,7 @@ export class Group<C extends Command, M extends StateMachine> {
   private received: readonly LogRecord[] = [];
   private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
   private stopped = false;
+  private diverged: Divergence | undefined;
 
   constructor(options: GroupOptions<C, M>) {
     const parts = partsOf(options);
@@ -97,6 +98,11 @@ export class Group<C extends Command, M extends StateMachine> {
 
   get incarnation(): string {
     return this.parts.stored.recovered.incarnation;
+  }
+
+  /** Set if the replica has stopped to protect committed records that its leader lacks. */
+  get divergence(): Divergence | undefined {
+    return this.diverged;
   }
 
   get role(): Role['name'] {
@@ -256,10 +262,22 @@ export class Group<C extends Command, M extends StateMachine> {
     if (!ids.accepts(from, message)) return;
     core.requirePlausible(from, message);
     inbox.post(() => {
+      if (this.stopsIfDiverged(from, message)) return;
       this.received = records;
       if (message.type === 'append') this.members.heardOfCommit(message.commitIndex);
       core.step(from, message, clock.nowMs());
     });
+  }
+
+  /** Following such a leader would overwrite committed records, and acknowledging would vouch for its history. */
+  private stopsIfDiverged(leader: ActorId, message: Message): boolean {
+    const { core, observer } = this.parts;
+    const index = core.contradictedIndex(message);
+    if (index === undefined || observer.diverged === undefined) return false;
+    this.diverged = { leader, index, commitIndex: core.commitIndex };
+    this.stop();
+    observer.diverged(this.diverged);
+    return true;
   }
 
   /** Starts the log at a checkpoint, if the log is still empty. All members must use the same checkpoint. */

@@ -279,6 +279,8 @@ export interface GroupObserver {
   outcomeUnknown(batches: number): void;
   /** A batch was sent again, and answered with the ids that it has. */
   knownAgain?(): void;
+  /** The replica has stopped. Without this method, a divergence fails an assertion, as the simulator requires. */
+  diverged?(divergence: Divergence): void;
   /** The front of the log could not be given up; it is tried again. */
   cutFailed?(error: FlotillaError): void;
   /**
@@ -288,6 +290,15 @@ export interface GroupObserver {
   appended?(record: LogRecord): void;
   /** A snapshot took the log's place, which begins after this. For an observer that checks the log. */
   replaced?(before: LogTail): void;
+}
+
+/** A leader's log contradicts a record that is committed on this replica. */
+export interface Divergence {
+  readonly leader: ActorId;
+  /** A record at which the logs differ. */
+  readonly index: LogIndex;
+  /** This replica's commit index. */
+  readonly commitIndex: LogIndex;
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   type MemberChange,
 } from './configuration.js';
 import { type EventRefusal, refusalOfEvents } from './disk-pressure.js';
+import { contradictedIndex } from './divergence.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
 import { acknowledgeDurable, installSnapshot, isLeaderOverdue } from './follower.js';
@@ -180,6 +181,11 @@ export class RaftCore {
     if (this.isQuiesced) return;
     if (role.name === 'leader') tickLeader(this.server, role);
     else if (this.server.mayCampaign && nowMs >= this.server.campaignDueMs) startPreVote(this.server);
+  }
+
+  /** See {@link contradictedIndex}. Stepping such a message in fails an assertion. */
+  contradictedIndex(message: Message): LogIndex | undefined {
+    return contradictedIndex(this.server, message);
   }
 
   /** Takes in a message of another member; {@link requirePlausible} has let it through before. */

@@ -78,6 +78,14 @@ function notJoined(reasons: readonly string[]): Finding {
 function* checkMember(member: ClusterMember, path: string): Generator<Finding> {
   for (const evidence of member.ignoredPeers)
     yield { check: 'node', severity: 'warning', evidence, command: 'flotilla cluster status' };
+  for (const { stream, report } of member.diverged)
+    yield {
+      check: 'divergence',
+      severity: 'failure',
+      ...(stream !== undefined && { stream }),
+      evidence: report,
+      command: shellCommand`cp -a ${path} ${`${path}.diverged`}`,
+    };
   for (const replica of member.quarantined.all)
     yield {
       check: 'quarantine',

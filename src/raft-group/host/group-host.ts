@@ -31,7 +31,7 @@ export type HostedGroup = Pick<
   Group<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
-  | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self')
+  | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self' | 'divergence')
 > & { readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'> };
 
 /**
@@ -166,7 +166,8 @@ export class GroupHost implements GroupsEvents {
 
   async onFetch(id: GroupId, from: LogIndex, to: LogIndex): Promise<LogRecord[]> {
     const group = this.groups.get(id);
-    if (group === undefined || from <= group.begin.index || from > group.commitIndex) return [];
+    if (group === undefined || group.divergence !== undefined) return [];
+    if (from <= group.begin.index || from > group.commitIndex) return [];
     return await group.read(from, to, LIMITS.appendMessageBytes);
   }
 
