@@ -230,6 +230,15 @@ export function observeHealing(metrics: Metrics, logger: Logger): HealingObserve
     },
     notRepaired: (group, segment, reason) =>
       logger.warn({ group, segment, reason }, 'failed to rebuild a corrupt segment; will retry'),
+    fileDamaged: (path, reason) => {
+      metrics.damageFound.inc();
+      logger.warn({ path, reason }, 'the scrub found a corrupt file');
+    },
+    fileRepaired: (path) => {
+      metrics.segmentsRepaired.inc();
+      logger.warn({ path }, 'a corrupt file was rebuilt');
+    },
+    fileNotRepaired: (path, reason) => logger.warn({ path, reason }, 'failed to rebuild a corrupt file; will retry'),
     scrubbed: (bytes) => metrics.scrubbedBytes.inc(bytes),
   };
 }

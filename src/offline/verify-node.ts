@@ -13,6 +13,7 @@ import {
   setAsideFolders,
 } from '../storage/directory/index.js';
 import { isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../storage/disk/index.js';
+import { UncachedIndexReader } from '../storage/index-files/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import {
   isUnfinished,
@@ -23,7 +24,8 @@ import {
   readQuarantineNotes,
   Tombstones,
 } from '../storage/log/index.js';
-import { viewGroup } from './group-view.js';
+import { findIndexFault } from '../stream/event-index/index.js';
+import { contentOf, type GroupView, viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
 
@@ -65,6 +67,7 @@ export async function verifyNode(
     for (const group of groupIdsAmong(names)) {
       const view = await viewGroup(nodeDisk, join(groupsPathOf(path), String(group)), group, identity?.stampedBoot);
       groups.push(await new GroupVerification(view, scratchPath, onProgress).run(journaled));
+      notes.push(...(await verifyIndex(view)));
       for (const name of await nodeDisk.list(view.path))
         if (/^segments-rebuil(ding|t)$/.test(name))
           notes.push(`${join(view.path, name)} is left over from a repair; the next start removes or installs it`);
@@ -98,6 +101,17 @@ export async function verifyNode(
       notes: [...notes, ...groups.flatMap((group) => group.notes)],
     };
   });
+}
+
+/** The index is derived from the log, so its corruption is only a note. */
+async function verifyIndex({ path, segments = [] }: GroupView): Promise<string[]> {
+  const [first] = segments.flatMap(({ header, isFirst }) => (isFirst ? (contentOf(header) ?? []) : []));
+  if (first === undefined) return [];
+  const directory = join(path, 'index');
+  const index = { incarnation: first.incarnation, removedThrough: () => first.before.index };
+  const fault = await findIndexFault(new UncachedIndexReader(directory), index);
+  if (fault === undefined) return [];
+  return [`the index in ${directory} is corrupt (${fault}); no events are lost, and the node rebuilds it`];
 }
 
 async function quarantinedIn(groupsPath: string, names: readonly string[]): Promise<Damage[]> {

@@ -25,6 +25,7 @@ import {
   openGroup,
   ReplicaNotes,
   Scrubber,
+  scrubRound,
   Tombstones,
   tidyGroupsFolder,
   Writer,
@@ -34,7 +35,7 @@ import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } fro
 import { stageGroup } from './staged-group.js';
 
 export interface StorageOptions {
-  readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'>;
+  readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'> & Partial<Pick<NodeDirectory, 'scrub'>>;
   readonly clock: Clock;
   readonly machines: MachineKinds;
   /** What the directory is on. Default: {@link nodeDisk}. */
@@ -150,7 +151,11 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       held,
       writer,
     });
-    this.scrubber = new Scrubber({ clock, observer, logs: () => [...this.stores.values()].map(({ log }) => log) });
+    this.scrubber = new Scrubber({
+      clock,
+      observer,
+      steps: () => scrubRound(directory, [...stores.values()], settings),
+    });
   }
 
   /** @internal */

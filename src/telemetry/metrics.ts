@@ -203,12 +203,12 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
       'flotilla_scheduled_events_removed_total',
       'Scheduled events that retention deleted before their delivery, counted by the leader.',
     ),
-    scrubbedBytes: counter(
-      'flotilla_scrubbed_bytes_total',
-      'Size of the records that were verified in the background.',
-    ),
+    scrubbedBytes: counter('flotilla_scrubbed_bytes_total', 'Size of the data that was verified in the background.'),
     damageFound: counter('flotilla_damage_found_total', 'Number of times that corruption was detected in a replica.'),
-    segmentsRepaired: counter('flotilla_segments_repaired_total', 'Corrupt segments that were repaired.'),
+    segmentsRepaired: counter(
+      'flotilla_segments_repaired_total',
+      'Corrupt segments and metadata files that were repaired.',
+    ),
     recordsFetched: counter(
       'flotilla_repair_records_fetched_total',
       'Log records that were fetched from other members to repair segments.',

@@ -1,6 +1,14 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { LIMITS, type Member, type Voucher } from '../../base/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile, unlessDamaged } from '../disk/index.js';
+import {
+  type Disk,
+  type FileObserver,
+  isStoredAs,
+  readCheckedFile,
+  replaceCheckedFile,
+  unlessCorrupt,
+  unlessDamaged,
+} from '../disk/index.js';
 
 const pathOf = (nodePath: string): string => join(nodePath, 'known-members');
 
@@ -106,6 +114,18 @@ export class KnownMembers {
     }
     const others = content.others.map((known) => (known.instance === instance ? { ...known, ...boot } : known));
     await this.change({ ...content, others });
+  }
+
+  /** Verifies the file, and restores it from memory. */
+  async scrub(observer: FileObserver): Promise<void> {
+    const { content } = this;
+    if (content === undefined || this.writing !== undefined) return;
+    const found = await unlessCorrupt(readKnownMembers(this.disk, dirname(this.path)));
+    if (this.content !== content || isStoredAs(found, content)) return;
+    observer.fileDamaged?.(this.path, 'it is corrupt, missing or outdated');
+    this.written = undefined;
+    await this.change(content);
+    observer.fileRepaired?.(this.path);
   }
 
   private async change(content: KnownCluster): Promise<void> {

@@ -9,7 +9,15 @@ import {
   present,
   type Voucher,
 } from '../../base/index.js';
-import { type Disk, guardedFor, guardedVersionOf, systemCodeOf } from '../disk/index.js';
+import {
+  type Disk,
+  type FileObserver,
+  guardedFor,
+  guardedVersionOf,
+  isStoredAs,
+  systemCodeOf,
+  unlessCorrupt,
+} from '../disk/index.js';
 import { type DirectoryLock, lockDirectory, nodeDisk } from '../level/index.js';
 import { withStamps } from './boot-stamps.js';
 import { KnownMembers } from './known-members.js';
@@ -193,6 +201,20 @@ export class NodeDirectory {
     if (begun === undefined) throw found.clusterId === undefined ? why : aloneWithDamage(why, this.path);
     await this.change(() => startedAgain(begun.identity));
     return begun.aside;
+  }
+
+  /** Verifies `identity` and `known-members`, and restores them from memory. */
+  async scrub(observer: FileObserver): Promise<void> {
+    const expected = this.current;
+    const pending = this.changing;
+    await pending;
+    const found = await unlessCorrupt(readIdentity(this.path, this.disk));
+    if (pending === this.changing && expected === this.current && !isStoredAs(found, expected)) {
+      observer.fileDamaged?.(identityPath(this.path), 'it is corrupt, missing or outdated');
+      await this.change((identity) => ({ ...identity }));
+      observer.fileRepaired?.(identityPath(this.path));
+    }
+    await this.known.scrub(observer);
   }
 
   /** Gives the folder free for another process. */

@@ -7,6 +7,7 @@ export * from './environment-failure.js';
 export * from './guard-formats.js';
 export * from './node-files.js';
 export * from './pooled-handle.js';
+export * from './scrubbing.js';
 export * from './space-guard.js';
 export { SyncProbe } from './sync-probe.js';
 export * from './two-slot-file.js';

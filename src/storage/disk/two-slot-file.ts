@@ -1,10 +1,12 @@
 import { assert, FlotillaError, present } from '../../base/index.js';
 import type { Disk, DiskFile } from './disk.js';
-import { decodeChecked, encodeChecked, requireKnownFormat } from './durable-files.js';
+import { decodeChecked, encodeChecked, replaceFile, requireKnownFormat } from './durable-files.js';
 import { decodeLegacySlot } from './legacy-slot.js';
+import { isStoredAs, unlessCorrupt } from './scrubbing.js';
 
 const SLOT_SPACING_BYTES = 4096;
 const SECTOR_BYTES = 512;
+export const TWO_SLOT_FILE_BYTES = 2 * SLOT_SPACING_BYTES;
 
 type SlotNumber = 0 | 1;
 
@@ -22,7 +24,10 @@ interface Slot<Content> {
  * Slots are checked lines at bytes 0 and 4096, so that they never share a sector.
  */
 export class TwoSlotFile<Content> {
-  private readonly openFile: () => Promise<DiskFile>;
+  readonly path: string;
+  private readonly disk: Disk;
+  /** What each slot on disk must hold. */
+  private readonly slots: [Slot<Content>, Slot<Content>];
   private opened: DiskFile | undefined;
   private sequence: number;
   /** The slot that is on disk. It is not written again before the other one is, so a crash finds it whole. */
@@ -32,8 +37,10 @@ export class TwoSlotFile<Content> {
   /** Whether both slots held the same when the file was opened. */
   readonly agreed: boolean;
 
-  private constructor(openFile: () => Promise<DiskFile>, newest: SlotNumber, slot: Slot<Content>, agreed: boolean) {
-    this.openFile = openFile;
+  private constructor(disk: Disk, path: string, newest: SlotNumber, slot: Slot<Content>, agreed: boolean) {
+    this.disk = disk;
+    this.path = path;
+    this.slots = [slot, slot];
     this.durable = newest;
     this.sequence = slot.sequence;
     this.content = slot.content;
@@ -42,11 +49,7 @@ export class TwoSlotFile<Content> {
 
   /** Makes the file, fsynced, with both slots alike. The caller syncs the directory. */
   static async create<Content>(disk: Disk, path: string, content: Content): Promise<void> {
-    const bytes = Buffer.alloc(2 * SLOT_SPACING_BYTES);
-    const slot = encodeSlot(1, content);
-    bytes.set(slot, 0);
-    bytes.set(slot, SLOT_SPACING_BYTES);
-    await disk.writeFile(path, bytes);
+    await disk.writeFile(path, encodeFile({ sequence: 1, content }));
   }
 
   /**
@@ -55,18 +58,13 @@ export class TwoSlotFile<Content> {
    * valid.
    */
   static async open<Content>(disk: Disk, path: string): Promise<TwoSlotFile<Content>> {
-    const openFile = async (): Promise<DiskFile> => {
-      const found = await disk.openFile(path);
-      if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
-      return found;
-    };
-    const file = await openFile();
+    const file = await openExisting(disk, path);
     try {
       const [first, second] = decodeSlots<Content>(path, await file.read(2 * SLOT_SPACING_BYTES));
       const newest = (second?.sequence ?? 0) > (first?.sequence ?? 0) ? second : first;
       if (newest === undefined)
         throw new FlotillaError('DATA_LOSS', `${path} is corrupt: neither of its two slots is valid`);
-      const slots = new TwoSlotFile(openFile, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
+      const slots = new TwoSlotFile(disk, path, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
       slots.opened = file;
       // The newest slot is on disk before the other one is touched, unless its fsync had failed: Linux takes such
       // pages for clean (Rebello et al., "Can Applications Recover from fsync Failures?"). So it is written again.
@@ -136,7 +134,28 @@ export class TwoSlotFile<Content> {
 
   /** Allows writing again after {@link close}. The content in memory still applies, so nothing is read. */
   async reopen(): Promise<void> {
-    this.opened ??= await this.openFile();
+    this.opened ??= await openExisting(this.disk, this.path);
+  }
+
+  /**
+   * Whether the file at the path holds what was written, which an open descriptor would not show. A slot that is
+   * written during the check is skipped.
+   */
+  async isIntact(): Promise<boolean> {
+    const expected = [...this.slots];
+    const read = async (): Promise<(Slot<Content> | undefined)[]> =>
+      decodeSlots<Content>(this.path, (await this.disk.readFile(this.path)) ?? new Uint8Array(0));
+    const found = await unlessCorrupt(read());
+    return expected.every((slot, at) => slot !== this.slots[at] || isStoredAs(found?.[at], slot));
+  }
+
+  /** Atomically replaces the file with the content in memory. It must be closed. */
+  async restore(): Promise<void> {
+    assert(this.opened === undefined, 'an open file cannot be replaced');
+    const slot = { sequence: ++this.sequence, content: this.content };
+    await replaceFile(this.disk, this.path, encodeFile(slot));
+    this.slots.fill(slot);
+    this.unsyncedWrites = 0;
   }
 
   private get file(): DiskFile {
@@ -144,7 +163,9 @@ export class TwoSlotFile<Content> {
   }
 
   private writeOther(): void {
-    this.file.write(encodeSlot(this.sequence, this.content), this.durable === 0 ? SLOT_SPACING_BYTES : 0);
+    const other = this.durable === 0 ? 1 : 0;
+    this.slots[other] = { sequence: this.sequence, content: this.content };
+    this.file.write(encodeSlot(this.sequence, this.content), other * SLOT_SPACING_BYTES);
   }
 }
 
@@ -163,6 +184,20 @@ export async function readSlots<Content>(disk: Disk, path: string): Promise<Slot
   const slots = decodeSlots<Content>(path, bytes);
   const valid = slots.filter((slot) => slot !== undefined).sort((a, b) => b.sequence - a.sequence);
   return { newest: valid[0]?.content, damaged: [0, 1].filter((number) => slots[number] === undefined) };
+}
+
+async function openExisting(disk: Disk, path: string): Promise<DiskFile> {
+  const found = await disk.openFile(path);
+  if (found === undefined) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+  return found;
+}
+
+function encodeFile<Content>({ sequence, content }: Slot<Content>): Buffer {
+  const bytes = Buffer.alloc(TWO_SLOT_FILE_BYTES);
+  const slot = encodeSlot(sequence, content);
+  bytes.set(slot, 0);
+  bytes.set(slot, SLOT_SPACING_BYTES);
+  return bytes;
 }
 
 function encodeSlot<Content>(sequence: number, content: Content): Buffer {

@@ -1,8 +1,9 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import { IndexFault, type IndexFolder, type IndexOutput, type MergeJob } from '../../stream/event-index/index.js';
-import { type DiskFile, type FileSystem, systemCodeOf } from '../disk/index.js';
+import { type DiskFile, type FileObserver, type FileSystem, type Pace, systemCodeOf } from '../disk/index.js';
 import type { OpenFiles } from './open-files.js';
+import { UncachedIndexReader } from './uncached-reader.js';
 
 /** What the index folders of a node share. */
 export interface IndexFileSettings {
@@ -23,6 +24,7 @@ export class StoredIndexFolder implements IndexFolder {
   /** The paths of the files that may be open, by name. */
   private readonly paths = new Map<string, string>();
   private readonly operations = new Set<Promise<unknown>>();
+  private check: Parameters<IndexFolder['onScrub']>[0] | undefined;
   private isClosed = false;
 
   constructor(directory: string, settings: IndexFileSettings) {
@@ -82,6 +84,16 @@ export class StoredIndexFolder implements IndexFolder {
     await this.run(() => this.settings.disk.remove(path));
     this.settings.openFiles.close(path);
     this.paths.delete(name);
+  }
+
+  onScrub(check: Parameters<IndexFolder['onScrub']>[0]): void {
+    this.check = check;
+  }
+
+  async scrub(pace: Pace, observer: FileObserver): Promise<void> {
+    if (this.isClosed) return;
+    const fault = await this.check?.(new UncachedIndexReader(this.directory, pace));
+    if (fault !== undefined) observer.fileDamaged?.(this.directory, fault);
   }
 
   closeFiles(): void {

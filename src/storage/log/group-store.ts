@@ -2,7 +2,7 @@ import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type Time
 import type { RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
 import { type Checkpoint, type LogPlace, type LogRecord, type LogTail, placeOf } from '../../wire/index.js';
-import { PooledHandle, type TwoSlotFile } from '../disk/index.js';
+import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import type { HardStateFile } from './hard-state-file.js';
@@ -11,6 +11,8 @@ import { MarkerFile } from './marker-file.js';
 import type { SegmentedLog } from './segmented-log.js';
 import type { Tombstone } from './tombstones.js';
 import type { GroupWrite } from './write-queue.js';
+
+type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 
 /**
  * One group on disk: its hard state, its log and the marker that watches over
@@ -22,6 +24,11 @@ export class GroupStore implements StreamLog {
   private readonly marker: MarkerFile<Marker>;
   /** The hard state and the marker, which are open only while the replica is being written to. */
   private readonly files: PooledHandle<void>;
+  private readonly stateFiles: readonly StateFile[];
+  /** Those of them that the next write restores first. */
+  private readonly corruptFiles = new Set<StateFile>();
+  private readonly settings: Pick<DatabaseSettings, 'healing' | 'wakeWriter'>;
+  private isClosed = false;
   private isIntact = true;
   readonly log: SegmentedLog;
   readonly indexFolder: StoredIndexFolder;
@@ -43,11 +50,13 @@ export class GroupStore implements StreamLog {
       log: SegmentedLog;
       indexFolder: StoredIndexFolder;
     },
-    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain'>,
+    settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain' | 'healing' | 'wakeWriter'>,
   ) {
     this.recovered = files.recovered;
     this.hardState = files.hardState;
     this.marker = new MarkerFile(files.marker, settings);
+    this.stateFiles = [files.hardState.slots, files.marker];
+    this.settings = settings;
     this.log = files.log;
     this.contain = settings.contain;
     this.indexFolder = files.indexFolder;
@@ -140,8 +149,33 @@ export class GroupStore implements StreamLog {
     await moveAway?.(this.log.heldRecords());
   }
 
-  private withFiles(write: () => Promise<void>): Promise<void> {
-    return this.files.use(() =>
+  /** Verifies the hard state and the marker. The writer restores them, so that no other write interferes. */
+  async scrubStateFiles(pace: Pace): Promise<void> {
+    const { healing, wakeWriter } = this.settings;
+    for (const file of this.stateFiles) {
+      if (this.corruptFiles.has(file) || (await file.isIntact())) continue;
+      if (this.isClosed || this.damage !== undefined) return;
+      healing.observer.fileDamaged?.(file.path, 'it is corrupt, missing or outdated');
+      // A write that finds no space would stop the node.
+      if (healing.disk.hasSpaceFor(TWO_SLOT_FILE_BYTES)) this.corruptFiles.add(file);
+      else healing.observer.fileNotRepaired?.(file.path, 'the disk is full');
+    }
+    if (this.corruptFiles.size > 0) wakeWriter?.();
+    await pace(this.stateFiles.length * TWO_SLOT_FILE_BYTES);
+  }
+
+  private async restoreFiles(): Promise<void> {
+    await this.files.close();
+    for (const file of this.corruptFiles) {
+      await file.restore();
+      this.corruptFiles.delete(file);
+      this.settings.healing.observer.fileRepaired?.(file.path);
+    }
+  }
+
+  private async withFiles(write: () => Promise<void>): Promise<void> {
+    if (this.corruptFiles.size > 0) await this.restoreFiles();
+    await this.files.use(() =>
       write().catch((error: unknown) => {
         this.isIntact = false;
         throw error;
@@ -276,6 +310,7 @@ export class GroupStore implements StreamLog {
 
   /** `intact`: no write has failed, so what is noted last is true. */
   async close(intact: boolean): Promise<void> {
+    this.isClosed = true;
     this.isIntact &&= intact;
     try {
       // Closing the files updates the marker.

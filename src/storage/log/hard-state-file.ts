@@ -16,7 +16,7 @@ export interface StoredHardState extends HardState {
  * forget a vote and give another in the same term.
  */
 export class HardStateFile {
-  private readonly slots: TwoSlotFile<StoredHardState>;
+  readonly slots: TwoSlotFile<StoredHardState>;
 
   private constructor(slots: TwoSlotFile<StoredHardState>) {
     this.slots = slots;

@@ -25,6 +25,7 @@ export { type JournalRemains, readJournalRemains } from './journal-remains.js';
 export type { Marker } from './log-recovery.js';
 export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
 export { lostReplicas, ReplicaNotes } from './replica-notes.js';
+export { scrubRound } from './scrub-round.js';
 export { Scrubber } from './scrubber.js';
 export { beginOf, stagedPath } from './segment-swap.js';
 export { Tombstones } from './tombstones.js';

@@ -1,8 +1,15 @@
-import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf, present } from '../../base/index.js';
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import type { Checkpoint } from '../../wire/index.js';
-import { unlessDamaged } from '../disk/index.js';
-import { type CheckpointPlace, originOf, readCheckpoint, writeCheckpoint } from '../segment/index.js';
+import { type Pace, unlessCorrupt, unlessDamaged } from '../disk/index.js';
+import {
+  type CheckpointPlace,
+  checkpointPath,
+  originOf,
+  readCheckpoint,
+  type Segment,
+  writeCheckpoint,
+} from '../segment/index.js';
 import { givenUp, type LogParts } from './segment-list.js';
 
 /** The checkpoints of one log's segments, and where it may be cut for that reason. */
@@ -14,6 +21,10 @@ export class LogCheckpoints {
   private through = logIndex(0);
   /** A cut point inside a segment. It is kept in memory until the log starts there or later. */
   private inner: Checkpoint | undefined;
+  /** The checkpoint at the start of a truncated log, which cannot be rebuilt from records. */
+  private first: IndexedState | undefined;
+  /** The positions whose checkpoint was written or read. Others may have none yet. */
+  private readonly stored = new Set<LogIndex>();
   private lastWrite: Promise<void> = Promise.resolve();
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
@@ -54,6 +65,49 @@ export class LogCheckpoints {
   /** The log now starts after this record. */
   cut(through: LogIndex): void {
     if (this.inner !== undefined && this.inner.before.index <= through) this.inner = undefined;
+    for (const index of this.stored) if (index < through) this.stored.delete(index);
+  }
+
+  /** Keeps the first checkpoint in memory for the scrub. Call it whenever the start of the log has moved. */
+  async keepFirst(): Promise<void> {
+    const { segments, settings } = this.parts;
+    const { oldest } = segments;
+    const { index } = oldest.before;
+    if (settings.disk.checkDatabase === undefined || index === 0 || this.first?.index === index) return;
+    // The scrub reports a checkpoint that cannot be read.
+    const state = await readCheckpoint(settings.disk, oldest).catch(() => undefined);
+    this.first = state && { index, state };
+  }
+
+  /** Verifies a segment's checkpoint, and restores it from memory or from the checkpoint and records before it. */
+  async scrub(segment: Segment, pace: Pace): Promise<void> {
+    const { segments, removals, settings } = this.parts;
+    const { observer } = settings.healing;
+    const { index } = segment.before;
+    if (index === 0 || !(this.stored.has(index) || segment === segments.oldest)) return;
+    const found = await unlessCorrupt(readCheckpoint(settings.disk, segment));
+    if (found !== undefined) return await pace(found.byteLength);
+    if (segment.isRetired) return;
+    const path = checkpointPath(segment.directory);
+    observer.fileDamaged?.(path, 'it is corrupt, missing or outdated');
+    try {
+      const state = await removals.beside(() => this.rebuilt(index));
+      if (segment.isRetired) return;
+      await this.write(segment, state);
+      observer.fileRepaired?.(path);
+    } catch (error) {
+      if (!segment.isRetired) observer.fileNotRepaired?.(path, messageOf(error));
+      throw error;
+    }
+  }
+
+  private async rebuilt(index: LogIndex): Promise<Uint8Array> {
+    if (this.first?.index === index) return this.first.state;
+    if (index <= this.parts.segments.oldest.before.index)
+      throw new FlotillaError('DATA_LOSS', 'the records before it were deleted');
+    const state = await this.stateAt(logIndex(index - 1));
+    await this.replay(state, index);
+    return state.encode();
   }
 
   /** See `GroupLog.checkpointAt`. */
@@ -78,6 +132,7 @@ export class LogCheckpoints {
   async recover(index: LogIndex): Promise<StateMachine> {
     const { segments } = this.parts;
     await this.decodedAt(segments.oldest);
+    await this.keepFirst();
     for (const { before } of [...segments.all]) {
       // Where records that it takes are damaged, too, it is made again once these are whole and it is needed.
       if (before.index < index) await unlessDamaged(this.stateAt(before.index));
@@ -138,7 +193,9 @@ export class LogCheckpoints {
   private async decodedAt(place: CheckpointPlace): Promise<StateMachine> {
     // Before the first record of all there is only one.
     if (place.before.index === 0) return this.machine.initial();
-    return this.machine.decode(await readCheckpoint(this.parts.settings.disk, place));
+    const state = await readCheckpoint(this.parts.settings.disk, place);
+    this.stored.add(place.before.index);
+    return this.machine.decode(state);
   }
 
   private async replay(state: StateMachine, through: LogIndex): Promise<void> {
@@ -157,5 +214,6 @@ export class LogCheckpoints {
     // The next caller only waits for its end.
     this.lastWrite = write.catch(() => undefined);
     await write;
+    this.stored.add(place.before.index);
   }
 }

@@ -33,10 +33,10 @@ import {
   segmentName,
   staggeredSegmentBytes,
 } from '../segment/index.js';
-import { scrubFiles } from './file-scrub.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
 import { isWorthRewriting, recordsToKeep } from './log-rewrite.js';
+import { LogScrub } from './log-scrub.js';
 import { givenUp, type LogParts, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
@@ -66,6 +66,7 @@ export class SegmentedLog {
   private readonly parts: LogParts;
   private readonly repairs: SegmentRepairs;
   readonly checkpoints: LogCheckpoints;
+  readonly scrub: LogScrub;
 
   constructor(path: string, group: GroupId, recovered: RecoveredLog, settings: DatabaseSettings) {
     const { incarnation, machine } = recovered;
@@ -80,6 +81,8 @@ export class SegmentedLog {
     this.parts = parts;
     this.repairs = new SegmentRepairs(parts);
     this.checkpoints = new LogCheckpoints(parts, machineOf(settings.machines, this.identity), this.read.bind(this));
+    const { repairs, checkpoints } = this;
+    this.scrub = new LogScrub({ repairs, checkpoints, mending: this.mending.bind(this), ...parts });
   }
 
   /** The end of what is durable. */
@@ -161,6 +164,7 @@ export class SegmentedLog {
         .then(() => removeDirectories(disk, ...doomed.map(({ directory }) => directory)))
         .catch(onFailure);
     });
+    await this.checkpoints.keepFirst();
   }
 
   /** See `GroupLog.addCutPoint`. */
@@ -201,6 +205,7 @@ export class SegmentedLog {
       if (isRewrite) this.memberships.cutThrough(staged.before.index);
       else this.memberships.replaceWith({ index: staged.membershipIndex, membership: staged.membership });
     });
+    await this.checkpoints.keepFirst();
   }
 
   /** Seals a full segment and begins the next one. Not in the path of a write: its callers have been answered. */
@@ -294,17 +299,6 @@ export class SegmentedLog {
   /** Bytes of the records in all segments. */
   get bytes(): number {
     return this.segments.all.reduce((sum, { bytes }) => sum + bytes, 0);
-  }
-
-  /** Verifies and repairs the files that a read would not check. Returns the size of the verified records. */
-  scrubFiles(): Promise<number> {
-    return scrubFiles(this.parts, this.repairs);
-  }
-
-  /** First and last index of each sealed segment, oldest first. */
-  sealedRanges(): { readonly from: LogIndex; readonly to: LogIndex }[] {
-    const sealed = this.segments.all.filter(({ isSealed }) => isSealed);
-    return sealed.map(({ before, tail }) => ({ from: logIndex(before.index + 1), to: tail.index }));
   }
 
   async close(): Promise<void> {

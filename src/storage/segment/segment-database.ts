@@ -7,13 +7,14 @@ import {
   type DatabaseReader,
   type Disk,
   type DiskDatabase,
+  type FileObserver,
   type IndexRange,
   PooledHandle,
 } from '../disk/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** What the storage tells of damage and its repair: for logs and metrics. */
-export interface HealingObserver {
+export interface HealingObserver extends FileObserver {
   /** A record in a segment is damaged; none of it is served. */
   damaged(group: GroupId, segment: string, damage: FlotillaError): void;
   /** The segment was rebuilt, with so many records of other nodes. */
@@ -24,7 +25,7 @@ export interface HealingObserver {
   ): void;
   /** It could not be, for now. */
   notRepaired(group: GroupId, segment: string, reason: string): void;
-  /** So much of the log was verified in the background. */
+  /** This many bytes were verified in the background. */
   scrubbed(bytes: number): void;
 }
 
@@ -101,6 +102,10 @@ export class SegmentDatabase implements Buffering {
 
   get inUse(): boolean {
     return this.handle.inUse;
+  }
+
+  get isOpen(): boolean {
+    return this.handle.isOpen;
   }
 
   get isRetired(): boolean {
@@ -183,6 +188,12 @@ export class SegmentDatabase implements Buffering {
     tableReaders.used(this.cachedReader);
     // Opening the database meets the same failure, and reports it properly.
     return await this.reader.then((reader) => reader?.get(index)).catch(() => undefined);
+  }
+
+  /** Makes the next read of a sealed segment verify its files again, unless a reader is using it right now. */
+  async dropCaches(): Promise<void> {
+    this.dropReader();
+    if (!this.pinned && !this.inUse && this.settings.disk.checkDatabase !== undefined) await this.close();
   }
 
   private dropReader(): void {

@@ -1,7 +1,7 @@
 import { firstWhere, type Work } from '../../base/index.js';
 import type { Turns } from '../ports.js';
 import { inTurns } from '../read-turns.js';
-import { IndexFault, type IndexFolder, type IndexOutput } from './folder.js';
+import { IndexFault, type IndexFolder, type IndexOutput, type IndexReader } from './folder.js';
 import type { MemoryTable } from './memory-table.js';
 
 interface CopyFile {
@@ -18,12 +18,12 @@ const WRITE_BYTES = 256 * 1024;
 
 /** The event copies of a stream on disk: one append-only address space, split into files that are never merged. */
 export class CopyFiles {
-  private readonly folder: IndexFolder;
+  private readonly folder: IndexReader;
   /** In ascending order. */
   private readonly files: CopyFile[];
 
   /** Takes the files among `names` that start before the address `end`. */
-  constructor(folder: IndexFolder, names: readonly string[], end: number) {
+  constructor(folder: IndexReader, names: readonly string[], end: number) {
     this.folder = folder;
     this.files = names
       .flatMap((name) => {
@@ -49,9 +49,9 @@ export class CopyFiles {
   }
 
   /** Writes a table's copies durably, over whatever an interrupted attempt has left. */
-  async append({ after, copies: { address, sink } }: MemoryTable, turns: Turns): Promise<void> {
+  async append(folder: IndexFolder, { after, copies: { address, sink } }: MemoryTable, turns: Turns): Promise<void> {
     if (sink.byteLength === 0) return;
-    const { files, folder } = this;
+    const { files } = this;
     const fileBytes = Math.max(folder.segmentBytes / 2, FILE_SHARE * (address - (files[0]?.address ?? address)));
     const last = files.at(-1);
     const hasSpace = last !== undefined && address - last.address < fileBytes;

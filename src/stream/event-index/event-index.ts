@@ -4,7 +4,8 @@ import { isSamePlace, type LogRecord, type LogTail, plainSizeOf } from '../../wi
 import type { CommittedLog } from '../ports.js';
 import { inTurns } from '../read-turns.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
-import { IndexFault, type IndexFolder } from './folder.js';
+import { IndexFault, type IndexFolder, type IndexReader } from './folder.js';
+import { findIndexFault } from './index-check.js';
 import { IndexTree, isRunName } from './index-tree.js';
 
 /** The Raft group of a stream, as its index sees it. */
@@ -58,6 +59,7 @@ export class EventIndex implements BudgetUser {
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
   private rebuilds = 0;
+  private discards = 0;
   private usedMs = 0;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
   private reportedMs: number | undefined;
@@ -70,6 +72,7 @@ export class EventIndex implements BudgetUser {
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
     this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
+    stored.indexFolder.onScrub((files) => this.scrub(files));
   }
 
   get isOpen(): boolean {
@@ -170,6 +173,21 @@ export class EventIndex implements BudgetUser {
     this.timer?.cancel();
     this.close();
     this.options.budget.leave(this);
+  }
+
+  /** Verifies the files without opening the index, and starts a rebuild if they are corrupt. */
+  private async scrub(files: IndexReader): Promise<string | undefined> {
+    const { log, discards } = this;
+    if (this.isStopped || this.tasks.has('discard')) return undefined;
+    const fault = await findIndexFault(files, {
+      incarnation: log.incarnation,
+      removedThrough: () => log.begin.index,
+      runs: () => this.tree?.runs.map(({ name }) => name),
+    });
+    // A rebuild reuses the names of the files.
+    if (fault === undefined || this.isStopped || discards !== this.discards) return undefined;
+    this.fail(new IndexFault('corrupt', fault));
+    return fault;
   }
 
   private get isPaused(): boolean {
@@ -320,6 +338,7 @@ export class EventIndex implements BudgetUser {
   /** Deletes the index, which is then built again from the log. */
   private discard(): void {
     const { indexFolder } = this.options.stored;
+    this.discards++;
     const running = [...this.tasks.values()];
     const remove = async (): Promise<void> => {
       await Promise.all(running);

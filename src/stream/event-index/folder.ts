@@ -19,9 +19,13 @@ export interface IndexFolder {
   remove(name: string): Promise<void>;
   /** Closes the files that were kept open for reading. */
   closeFiles(): void;
+  /** Registers the check that the scrub runs. It resolves with the fault that it found, if any. */
+  onScrub(check: (files: IndexReader) => Promise<string | undefined>): void;
   /** Runs `mergeRuns` on another thread. Undefined if the disk is simulated. */
   readonly mergeInThread: ((job: MergeJob, signal: AbortSignal) => Promise<void>) | undefined;
 }
+
+export type IndexReader = Pick<IndexFolder, 'list' | 'read'>;
 
 export interface MergeJob {
   /** Consecutive runs, oldest first. */

@@ -125,7 +125,7 @@ export class IndexTree {
     const table = present(this.frozen, 'no frozen table');
     const { after, tail, copyEnd } = table;
     const run = await this.createRun(FLUSH_FILE, table, table.memoryBytes, async () => {
-      await this.copies.append(table, budget.turns);
+      await this.copies.append(folder, table, budget.turns);
       await folder.write(FLUSH_FILE, async (output) =>
         inTurns(budget.turns, table.writing(new RunWriter(output, { incarnation, after, tail, copyEnd }))),
       );

@@ -1,7 +1,8 @@
 export { IndexBudget } from './budget.js';
 export { childPostings } from './children.js';
 export { EventIndex, type IndexObserver } from './event-index.js';
-export { IndexFault, type IndexFolder, type IndexOutput, type MergeJob } from './folder.js';
+export { IndexFault, type IndexFolder, type IndexOutput, type IndexReader, type MergeJob } from './folder.js';
+export { findIndexFault } from './index-check.js';
 export type { IndexTree } from './index-tree.js';
 export { mergeRuns } from './merge.js';
 export { countNamespaces } from './namespace-counts.js';

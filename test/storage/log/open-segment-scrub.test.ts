@@ -27,6 +27,8 @@ for (const [name, pattern] of Object.entries(FILES)) {
       ...UNOBSERVED,
       damaged: () => seen.damaged++,
       repaired: () => seen.repaired++,
+      fileDamaged: () => seen.damaged++,
+      fileRepaired: () => seen.repaired++,
       scrubbed: () => seen.scrubbed++,
     };
     const node = await openNode(context, dataDir, undefined, undefined, { clock, observer });

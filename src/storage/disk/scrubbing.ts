@@ -1,0 +1,31 @@
+import { isDeepStrictEqual } from 'node:util';
+import { FlotillaError } from '../../base/index.js';
+import { systemCodeOf } from './disk.js';
+import { isDamage, STORED_FORMAT } from './durable-files.js';
+
+/** Counts bytes that the scrub has read, and waits as long as its rate limit requires. Rejects once it has stopped. */
+export type Pace = (bytes: number) => Promise<void>;
+
+/** Is notified of corruption in files that hold no records. */
+export interface FileObserver {
+  fileDamaged?(path: string, reason: string): void;
+  fileRepaired?(path: string): void;
+  fileNotRepaired?(path: string, reason: string): void;
+}
+
+/** Undefined if a file that this process relies on is corrupt, unreadable on the device, or in a foreign format. */
+export async function unlessCorrupt<Result>(reading: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await reading;
+  } catch (error) {
+    const isForeign = error instanceof FlotillaError && error.code === 'FOREIGN_NODE';
+    if (isDamage(error) || isForeign || systemCodeOf(error) === 'EIO') return undefined;
+    throw error;
+  }
+}
+
+/** Whether the content of a checked file equals `expected`, whose `format` may be implicit. */
+export function isStoredAs(found: object | undefined, expected: object): boolean {
+  const stored = (content: object): unknown => JSON.parse(JSON.stringify({ format: STORED_FORMAT, ...content }));
+  return found !== undefined && isDeepStrictEqual(stored(found), stored(expected));
+}

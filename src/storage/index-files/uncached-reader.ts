@@ -1,0 +1,61 @@
+import { open, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { LIMITS, messageOf } from '../../base/index.js';
+import { IndexFault, type IndexReader } from '../../stream/event-index/index.js';
+import { type Pace, systemCodeOf } from '../disk/index.js';
+
+/** One for each level of a run, and for the copies. */
+const CHUNKS = 6;
+
+interface Chunk {
+  readonly name: string;
+  readonly position: number;
+  readonly content: Uint8Array;
+}
+
+/** Reads an index directory for one check. It opens files by name, so it also notices one that was replaced. */
+export class UncachedIndexReader implements IndexReader {
+  private readonly directory: string;
+  private readonly pace: Pace;
+  /** What this check has read ahead, newest first. */
+  private chunks: Chunk[] = [];
+
+  constructor(directory: string, pace: Pace = async () => undefined) {
+    this.directory = directory;
+    this.pace = pace;
+  }
+
+  list(): Promise<string[]> {
+    return readdir(this.directory).catch((error: unknown) =>
+      ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error) ?? '') ? [] : Promise.reject(error),
+    );
+  }
+
+  async read(name: string, position: number, bytes: number): Promise<Uint8Array> {
+    const covers = (chunk: Chunk): boolean =>
+      chunk.name === name && chunk.position <= position && position + bytes <= chunk.position + chunk.content.length;
+    const chunk = this.chunks.find(covers) ?? (await this.load(name, position, bytes));
+    if (!covers(chunk)) throw new IndexFault('corrupt', `${join(this.directory, name)} is truncated`);
+    return chunk.content.subarray(position - chunk.position, position - chunk.position + bytes);
+  }
+
+  private async load(name: string, wanted: number, bytes: number): Promise<Chunk> {
+    const path = join(this.directory, name);
+    // Aligned, because copies and child blocks precede what points to them.
+    const position = wanted - (wanted % LIMITS.scrubReadBytes);
+    const buffer = Buffer.allocUnsafeSlow(Math.max(LIMITS.scrubReadBytes, wanted + bytes - position));
+    let content: Uint8Array;
+    try {
+      const file = await open(path, 'r');
+      const { bytesRead } = await file.read(buffer, 0, buffer.length, position).finally(() => file.close());
+      content = buffer.subarray(0, bytesRead);
+    } catch (cause) {
+      if (!['ENOENT', 'EIO', 'EISDIR'].includes(systemCodeOf(cause) ?? '')) throw cause;
+      throw new IndexFault('corrupt', `cannot read ${path}: ${messageOf(cause)}`, { cause });
+    }
+    const chunk = { name, position, content };
+    this.chunks = [chunk, ...this.chunks.slice(0, CHUNKS - 1)];
+    await this.pace(content.length);
+    return chunk;
+  }
+}

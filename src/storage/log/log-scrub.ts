@@ -1,0 +1,127 @@
+import { LIMITS, logIndex } from '../../base/index.js';
+import { isSamePlace } from '../../wire/index.js';
+import { type DatabaseFault, isStoredAs, type Pace, unlessCorrupt } from '../disk/index.js';
+import {
+  footerPath,
+  headerPath,
+  readFooter,
+  readHeader,
+  type Segment,
+  SegmentDamage,
+  writeHeader,
+} from '../segment/index.js';
+import type { LogCheckpoints } from './log-checkpoints.js';
+import type { ScrubStep } from './scrubber.js';
+import type { LogParts } from './segment-list.js';
+import type { SegmentRepairs } from './segment-repairs.js';
+
+export interface ScrubbedLog extends LogParts {
+  readonly repairs: SegmentRepairs;
+  readonly checkpoints: LogCheckpoints;
+  /** Runs an action, and again after a concurrent removal or after repairing the corruption that it reports. */
+  readonly mending: <Result>(action: () => Promise<Result>) => Promise<Result>;
+}
+
+/** A header or footer is charged to the rate limit as one page. */
+const PAGE_BYTES = 4096;
+
+/** The scrub's checks of one log. */
+export class LogScrub {
+  private readonly log: ScrubbedLog;
+
+  constructor(log: ScrubbedLog) {
+    this.log = log;
+  }
+
+  /** Covers the files that a running node rarely reads, but needs at its next start. */
+  *metadata(): Generator<ScrubStep> {
+    const { segments, checkpoints } = this.log;
+    for (const segment of [...segments.all]) {
+      yield this.step(segment, () => this.checkHeader(segment));
+      yield this.step(segment, (pace) => this.checkFooter(segment).then(() => pace(2 * PAGE_BYTES)));
+    }
+    yield this.step(segments.youngest, (pace) => this.checkOpen(segments.youngest, pace));
+    // Oldest first, because a checkpoint is rebuilt from the one before it.
+    for (const segment of [...segments.all]) yield this.step(segment, (pace) => checkpoints.scrub(segment, pace));
+  }
+
+  *sealedSegments(): Generator<ScrubStep> {
+    for (const segment of this.log.segments.all.filter(({ isSealed }) => isSealed))
+      yield this.step(segment, (pace) => this.checkSealed(segment, pace));
+  }
+
+  private step(segment: Segment, run: ScrubStep): ScrubStep {
+    return async (pace) => {
+      if (this.isCurrent(segment)) await run(pace);
+    };
+  }
+
+  private isCurrent(segment: Segment): boolean {
+    return !segment.isRetired && !this.log.repairs.isClosed;
+  }
+
+  private async checkHeader(segment: Segment): Promise<void> {
+    const { disk, healing } = this.log.settings;
+    const { directory, group, header } = segment;
+    if (isStoredAs(await unlessCorrupt(readHeader(disk, directory, group, header.sequence)), header)) return;
+    await this.log.removals.undisturbed(async () => {
+      if (segment.isRetired) return;
+      healing.observer.fileDamaged?.(headerPath(directory), 'it is corrupt, missing or outdated');
+      await writeHeader(disk, directory, header);
+      healing.observer.fileRepaired?.(headerPath(directory));
+    });
+  }
+
+  /** A footer is not kept in memory, so the segment is rebuilt from its records. */
+  private checkFooter(segment: Segment): Promise<void> {
+    return this.log.mending(async () => {
+      if (!segment.isSealed || !this.isCurrent(segment)) return;
+      const footer = await unlessCorrupt(readFooter(this.log.settings.disk, segment.directory));
+      if (!this.isCurrent(segment) || isSamePlace(segment.tail, footer?.tail)) return;
+      const problem = `${footerPath(segment.directory)} is corrupt, missing or outdated`;
+      throw new SegmentDamage(segment, `group ${segment.group}: ${problem}`);
+    });
+  }
+
+  /** LevelDB would answer a read from memory, so the files are checked directly. */
+  private async checkOpen(segment: Segment, pace: Pace): Promise<void> {
+    await this.checkDatabase(segment);
+    await pace(segment.bytes);
+  }
+
+  /** Opening a database verifies its files. One that is already open may have cached or mapped them before a fault. */
+  private async checkSealed(segment: Segment, pace: Pace): Promise<void> {
+    if (segment.database.isOpen && this.log.settings.disk.checkDatabase !== undefined)
+      await this.checkOpen(segment, pace);
+    if (!this.isCurrent(segment)) return;
+    await segment.database.dropCaches();
+    for (let next = logIndex(segment.before.index + 1); ; ) {
+      const records = await this.log.mending(async () => {
+        const isDone = !segment.isSealed || !this.isCurrent(segment) || next > segment.tail.index;
+        return isDone ? [] : await segment.read(next, segment.tail.index, LIMITS.scrubReadBytes);
+      });
+      if (records.length === 0) return;
+      next = logIndex(next + records.length);
+      await pace(records.reduce((sum, record) => sum + record.bytes.byteLength, 0));
+    }
+  }
+
+  private async checkDatabase(segment: Segment): Promise<void> {
+    const fault = await this.confirmedFault(segment);
+    if (fault === undefined || !this.isCurrent(segment)) return;
+    const { group, directory, database } = segment;
+    const damage = new SegmentDamage(segment, `group ${group}: ${fault.problem}`);
+    if (fault.isInTable) await database.close();
+    // An empty segment cannot be sealed. If a write cannot open it, the replica is quarantined then.
+    if (segment.tail.index === segment.before.index)
+      this.log.settings.healing.observer.damaged(group, directory, damage);
+    else await this.log.repairs.mend(damage);
+  }
+
+  private async confirmedFault({ database }: Segment): Promise<DatabaseFault | undefined> {
+    const { disk } = this.log.settings;
+    const first = await disk.checkDatabase?.(database.path, database.required);
+    const second = first && (await disk.checkDatabase?.(database.path, database.required));
+    return second?.problem === first?.problem ? second : undefined;
+  }
+}

@@ -1,0 +1,24 @@
+import type { NodeDirectory } from '../directory/index.js';
+import type { DatabaseSettings } from '../segment/index.js';
+import type { GroupStore } from './group-store.js';
+import type { ScrubStep } from './scrubber.js';
+
+/** The steps of one round of the scrub. The files that a node needs to start come first. */
+export function* scrubRound(
+  directory: Partial<Pick<NodeDirectory, 'scrub'>>,
+  stores: readonly GroupStore[],
+  { disk, healing }: Pick<DatabaseSettings, 'disk' | 'healing'>,
+): Generator<ScrubStep> {
+  for (const { log } of stores) yield () => log.removeObsoleteFiles();
+  // A simulated disk has no files to check, only records.
+  const hasFiles = disk.checkDatabase !== undefined;
+  if (hasFiles) {
+    yield async () => await directory.scrub?.(healing.observer);
+    for (const store of stores) {
+      yield (pace) => store.scrubStateFiles(pace);
+      yield* store.log.scrub.metadata();
+    }
+  }
+  for (const { log } of stores) yield* log.scrub.sealedSegments();
+  if (hasFiles) for (const { indexFolder } of stores) yield (pace) => indexFolder.scrub(pace, healing.observer);
+}

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { groupId } from '../../../src/base/index.js';
+import { FlotillaClient } from '../../../src/client/index.js';
+import { createLogging, createMetrics, resolveConfig } from '../../../src/node/index.js';
+import { startNode } from '../../../src/node/node-supervisor.js';
+import { verifyNode } from '../../../src/offline/index.js';
+import type { LevelStorage } from '../../../src/storage/index.js';
+import type { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
+import { textOf } from '../../offline/rescue-fixture.js';
+import { afterwards, scratchDirectory } from '../../storage/fixture.js';
+import { flipBit } from '../../support/faults/bit-flips.js';
+import { until } from '../../support/until.js';
+
+const flipMiddle = (path: string): void => flipBit(path, statSync(path).size >> 1);
+const FAULTS: [string, (path: string) => void][] = [
+  ['.keys', flipMiddle],
+  ['.events', flipMiddle],
+  ['.events', (path) => truncateSync(path, 100)],
+  ['.events', (path) => rmSync(path)],
+];
+
+test('the scrub rebuilds a corrupt index that no query reads, and verify notes one', async (context) => {
+  const dataDir = await scratchDirectory(context);
+  const flags = { 'data-dir': dataDir, port: '0', 'http-port': '0', 'watchdog-timeout': '0', log: 'silent' };
+  const resolved = await resolveConfig({
+    flags: { ...flags, 'segment-bytes': '1MiB' },
+    env: {},
+    readFile: (path) => readFileSync(path, 'utf8'),
+  });
+  assert.ok('config' in resolved);
+  const { actor, logLevels: levels, logDestination: destination } = resolved.config;
+  const logging = createLogging({ levels, destination, actor, onDrop: () => undefined });
+  const node = await startNode(resolved.config, logging, createMetrics());
+  const client = new FlotillaClient({ hosts: node.address });
+  const stop = (): Promise<unknown> => client.close().then(() => node.stop('the test is over'));
+  afterwards(context, async () => void (await stop()));
+  await client.produce({ namespace: '/a/0', data: 'first' });
+  const { storage }: { storage: LevelStorage } = Reflect.get(node, 'run');
+  // The test runs the index's part of the scrub itself.
+  await Reflect.get(storage, 'scrubber').stop();
+  const findings: string[] = [];
+  const folder = storage.group(groupId(1)).indexFolder as StoredIndexFolder;
+  const scrub = () => folder.scrub(async () => undefined, { fileDamaged: (_, reason) => findings.push(reason) });
+  for (let batch = 0; batch < 30; batch++) {
+    const events = Array.from({ length: 400 }, (_, at) => ({ namespace: `/a/${at}`, data: textOf(`${batch} ${at}`) }));
+    await Promise.all([scrub(), ...events.map((event) => client.produce(event))]);
+  }
+  const index = node.streams?.get(groupId(1))?.index ?? assert.fail();
+  const directory = join(dataDir, 'node-1', 'groups', '1', 'index');
+  const built = () =>
+    until('the index is built', () => index.isOpen && index.lagEvents === 0 && Reflect.get(index, 'tasks').size === 0);
+  const fileOf = (suffix: string): string =>
+    join(directory, readdirSync(directory).find((name) => name.endsWith(suffix)) ?? assert.fail(suffix));
+
+  for (const [round, [suffix, inject]] of FAULTS.entries()) {
+    await built();
+    await scrub();
+    assert.equal(findings.length, round, findings.join());
+    inject(fileOf(suffix));
+    // Skips the pause between repeated rebuilds.
+    Reflect.set(index, 'rebuilds', 0);
+    await scrub();
+    assert.equal(findings.length, round + 1);
+  }
+  await built();
+  await stop();
+  assert.deepEqual((await verifyNode({ dataDir, actor: 1 })).notes, []);
+  flipMiddle(fileOf('.events'));
+  const { damages, notes } = await verifyNode({ dataDir, actor: 1 });
+  assert.deepEqual(damages, []);
+  assert.match(notes.join(), /the index in .* is corrupt .* no events are lost/);
+});
