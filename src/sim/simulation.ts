@@ -99,8 +99,8 @@ export class Simulation {
       new ConditionalClients(cluster, seededRandom(seed ^ CONDITIONS)).begin();
       this.groupMembers.begin();
       new ChannelChanges(cluster, seededRandom(seed ^ CHANNELS)).begin();
-      new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
     }
+    if (bug === undefined) new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
     cluster.clocks.begin();
   }
 
