@@ -50,6 +50,7 @@ const OWNERS = {
   'grpc-health-check': 'src/rpc',
   'classic-level': 'src/storage',
   '@node-rs/crc32': 'src/storage',
+  koffi: '(src/storage|src/node)',
   snappyjs: 'src/storage',
   msgpackr: 'src/wire',
   '@bufbuild/protobuf': 'src/wire',

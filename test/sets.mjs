@@ -128,6 +128,7 @@ export const SLOW = [
   'test/house/',
   'test/http/',
   'test/machine/cluster/placement.test.ts',
+  'test/node/directory-ownership.test.ts',
   'test/node/embedded.test.ts',
   'test/node/store.test.ts',
   'test/migrate/',

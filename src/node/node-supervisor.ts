@@ -82,6 +82,7 @@ export class NodeSupervisor {
   private run: NodeRun = {};
   private beginning: Promise<void> = Promise.resolve();
   private stopping = false;
+  private aborting: Promise<void> | undefined;
 
   private constructor(parts: LastingParts, volume: Volume) {
     this.parts = parts;
@@ -103,6 +104,7 @@ export class NodeSupervisor {
       const channel = environment.channel ?? security?.channel;
       const supervisor = new NodeSupervisor({ ...parts, directory, security, channel }, volume);
       await supervisor.begin();
+      void directory.guard?.lost.then((loss) => supervisor.directoryLost(loss));
       const renewal = setInterval(() => supervisor.renewCertificates(), LIMITS.certificateRenewalMs).unref();
       void supervisor.stopped.then(() => clearInterval(renewal));
       return supervisor;
@@ -163,14 +165,30 @@ export class NodeSupervisor {
   }
 
   async stop(reason: string): Promise<void> {
+    const loss = this.parts.directory.guard?.detect();
+    if (loss !== undefined) this.directoryLost(loss);
     this.stopping = true;
     await this.beginning;
-    await this.run.node?.stop(reason);
+    if (loss === undefined) await this.run.node?.stop(reason);
     await this.stopped;
+    await Promise.allSettled([this.aborting]);
   }
 
   /** Stops without a handover, also after a failure, and releases the node's ports, files and lock. */
-  async abort(): Promise<void> {
+  abort(): Promise<void> {
+    this.aborting ??= this.release();
+    return this.aborting;
+  }
+
+  /** Closes the files at once, because LevelDB's background work could otherwise touch those of a new owner. */
+  private directoryLost(loss: FlotillaError): void {
+    this.run.node?.fail(loss);
+    this.settle({ error: loss });
+    // Closing fails for the same reason, which is already reported.
+    this.abort().catch(() => undefined);
+  }
+
+  private async release(): Promise<void> {
     this.stopping = true;
     await this.beginning;
     try {

@@ -4,8 +4,10 @@ import {
   type Ballast,
   BallastFile,
   ballastedDisk,
+  DirectoryGuard,
   type Disk,
   diskSpaceOf,
+  fencedDisk,
   type NodeDirectory,
   nodeDisk,
   nodePathOf,
@@ -28,8 +30,14 @@ export async function openHostVolume(config: ServerConfig, logging: Logging): Pr
   const logger = logging.logger('storage');
   const onUsed = (): void =>
     logger.warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');
-  const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed });
-  const disk = ballastedDisk(nodeDisk, ballast);
+  const guard = new DirectoryGuard();
+  // The ballast measures the disk before it resizes its file, which may belong to a new owner.
+  const measure: typeof diskSpaceOf = async (path) => {
+    guard.check();
+    return await diskSpaceOf(path);
+  };
+  const ballast = await BallastFile.find({ nodePath: nodePathOf(dataDir, actor), onUsed, measure });
+  const disk = ballastedDisk(fencedDisk(nodeDisk, guard), ballast);
   const prepare = async (path: string): Promise<void> => {
     await requireKnownFormats(path);
     await migrateDirectory({
@@ -40,7 +48,7 @@ export async function openHostVolume(config: ServerConfig, logging: Logging): Pr
     });
   };
   const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>
-    openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0, ballasted: disk, prepare }),
+    openNodeDirectory({ dataDir, actor, hasPeers: peerAddresses.length > 0, ballasted: disk, guard, prepare }),
   );
   try {
     return { directory, disk, ballast, segmentBytes: await segmentBytesFor(directory.path, config.segmentBytes) };

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { FlotillaError, messageOf, viewOf } from '../base/index.js';
 import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
-import { makeDirectories } from '../storage/directory/index.js';
+import { lockDirectory, makeDirectories } from '../storage/directory/index.js';
 import {
   type Disk,
   guardedVersionOf,
@@ -11,7 +11,7 @@ import {
   replaceCheckedFile,
   rethrowEnvironmentFailure,
 } from '../storage/disk/index.js';
-import { lockDirectory, nodeDisk } from '../storage/level/index.js';
+import { nodeDisk } from '../storage/level/index.js';
 import {
   CHECKPOINT_FORMATS,
   type Checkpoint,

@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import { invalidArgument } from '../base/index.js';
 import { type Accounts, versionRequiredByAccounts } from '../machine/cluster/index.js';
 import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
-import { makeDirectories } from '../storage/directory/index.js';
+import { lockDirectory, makeDirectories } from '../storage/directory/index.js';
 import {
   guardFormatOf,
   NEWEST_GUARD_FORMAT,
@@ -10,7 +10,7 @@ import {
   replaceCheckedFile,
   unlessDamaged,
 } from '../storage/disk/index.js';
-import { lockDirectory, nodeDisk } from '../storage/level/index.js';
+import { nodeDisk } from '../storage/level/index.js';
 import type { CatalogueCopy, CopiedStream } from '../wire/index.js';
 import { BackupFolder } from './backup-folder.js';
 

@@ -1,11 +1,11 @@
-import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type ActorId, actorId, FlotillaError, LIMITS, messageOf } from '../base/index.js';
+import { type ActorId, actorId, FlotillaError, LIMITS } from '../base/index.js';
 import { requireKnownFormats } from '../migrate/index.js';
-import { nodePathOf } from '../storage/directory/index.js';
+import { lockDirectoryForReading, nodePathOf } from '../storage/directory/index.js';
 import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.js';
-import { isThere, lockDirectory, openLevelDatabase, withMirror, withOriginalPath } from '../storage/level/index.js';
+import { isThere, openLevelDatabase, withMirror, withOriginalPath } from '../storage/level/index.js';
 
 /** Identifies a stopped node. */
 export interface StoppedNodeAddress {
@@ -22,10 +22,8 @@ export interface HeldNode {
 }
 
 /**
- * Runs `action` while the node can't be started, and without writing a byte to
- * its folder. The lock that a node holds is a kernel lock on `lock/LOCK`: a
- * database elsewhere whose own `LOCK` is a link to that file takes the very same
- * one. Throws INVALID_ARGUMENT where there is no such node, and where it runs.
+ * Runs `action` while the node can't be started, without writing to its folder. Throws INVALID_ARGUMENT if the node
+ * does not exist or is running.
  */
 export async function withHeldNode<Result>(
   { dataDir, actor: number }: StoppedNodeAddress,
@@ -36,7 +34,7 @@ export async function withHeldNode<Result>(
   if (!(await isThere(path)))
     throw new FlotillaError('INVALID_ARGUMENT', `${path} does not exist; check --data-dir and --actor-id`);
   return await withScratch(async (scratchPath) => {
-    const release = await hold(path, actor, scratchPath);
+    const release = await hold(path, actor);
     try {
       await requireKnownFormats(path);
       return await action({ path, actor, scratchPath });
@@ -62,21 +60,9 @@ export async function withScratch<Result>(action: (scratchPath: string) => Promi
   }
 }
 
-async function hold(path: string, actor: ActorId, scratchPath: string): Promise<() => Promise<void>> {
-  const lockFile = join(path, 'lock', 'LOCK');
-  // No process has ever held what is not there; made here, it would be a change.
-  if (!(await isThere(lockFile))) return async () => undefined;
-  const lockPath = join(scratchPath, 'lock');
-  await mkdir(lockPath);
-  await symlink(lockFile, join(lockPath, 'LOCK'));
-  try {
-    const lock = await lockDirectory(lockPath);
-    if (lock !== undefined) return () => lock.release();
-  } catch (error) {
-    // Nobody can run on what nobody can write to.
-    if (messageOf(error).includes('Read-only file system')) return async () => undefined;
-    throw error;
-  }
+async function hold(path: string, actor: ActorId): Promise<() => Promise<void>> {
+  const lock = await lockDirectoryForReading(join(path, 'lock'));
+  if (lock !== undefined) return () => lock.release();
   throw new FlotillaError(
     'INVALID_ARGUMENT',
     `actor ${actor} is running on ${path}: stop it first, ` +

@@ -8,6 +8,7 @@ import type { RecordKind } from '../machine/index.js';
 import { type InitialSettings, STREAM_KIND } from '../machine/stream/index.js';
 import {
   groupsPathOf,
+  lockDirectory,
   makeDirectories,
   type NodeIdentity,
   newIdentity,
@@ -16,7 +17,7 @@ import {
 } from '../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
-import { isThere, lockDirectory, nodeDisk } from '../storage/level/index.js';
+import { isThere, nodeDisk } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';

@@ -1,5 +1,6 @@
 export {
   actorsIn,
+  DirectoryGuard,
   type NodeDirectory,
   type NodeDirectoryOptions,
   type NodeIdentity,
@@ -19,6 +20,7 @@ export {
   type DiskFile,
   descriptorUsage,
   diskSpaceOf,
+  fencedDisk,
   processBudget,
   SpaceGuard,
   SyncProbe,

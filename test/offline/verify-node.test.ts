@@ -130,7 +130,6 @@ test('inspect names a checkpoint that is damaged, and one that the log can not b
 
 test('a node that runs is refused, with the way over the network', async (t) => {
   const { dir } = await written(t);
-  // In another process: a kernel lock is a process's, and this one may take it twice.
   const script = fileURLToPath(new URL('../storage/directory/lock-holder.ts', import.meta.url));
   const child = spawn(process.execPath, [...programArguments(script), dir], { stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => child.kill('SIGKILL'));

@@ -3,6 +3,7 @@ import { actorId, FlotillaError, type GroupId } from '../../base/index.js';
 import { requireKnownFormats } from '../../migrate/index.js';
 import {
   groupsPathOf,
+  lockDirectory,
   type NewClusterPlan,
   nodePathOf,
   readIdentity,
@@ -11,7 +12,7 @@ import {
   writePlan,
 } from '../../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
-import { lockDirectory, nodeDisk } from '../../storage/level/index.js';
+import { nodeDisk } from '../../storage/level/index.js';
 import { segmentsPath } from '../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../storage/segment/index.js';
 import type { StoppedNodeAddress } from '../held-node.js';

@@ -1,4 +1,6 @@
 export * from './boot-stamps.js';
+export { DirectoryGuard } from './directory-guard.js';
+export { lockDirectory, lockDirectoryForReading } from './directory-lock.js';
 export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';

@@ -18,8 +18,10 @@ import {
   systemCodeOf,
   unlessCorrupt,
 } from '../disk/index.js';
-import { type DirectoryLock, lockDirectory, nodeDisk } from '../level/index.js';
+import { nodeDisk } from '../level/index.js';
 import { withStamps } from './boot-stamps.js';
+import type { DirectoryGuard } from './directory-guard.js';
+import { type DirectoryLock, lockDirectory, lockFileIn } from './directory-lock.js';
 import { KnownMembers } from './known-members.js';
 import {
   groupIdsAmong,
@@ -43,11 +45,14 @@ export interface NodeDirectoryOptions {
   readonly hasPeers: boolean;
   /** Has space where the disk is full: a peer that has started again is let in only once that is written down. */
   readonly ballasted?: Disk;
+  /** Watches the directory for as long as it is open. */
+  readonly guard?: DirectoryGuard;
   /** Runs once the directory is locked, before anything is written: the place for format checks and migrations. */
   readonly prepare?: (path: string) => Promise<void>;
 }
 
 const NODE_PREFIX = 'node-';
+const LOCK = 'lock';
 
 /** A node's folder in its data directory. */
 export function nodePathOf(dataDir: string, actor: ActorId): string {
@@ -64,7 +69,7 @@ export function nodePathOf(dataDir: string, actor: ActorId): string {
  * - FOREIGN_NODE: it belongs to another actor, has another format, is damaged, or lacks what it should hold.
  */
 export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<NodeDirectory> {
-  const { dataDir, actor, hasPeers, ballasted = nodeDisk } = options;
+  const { dataDir, actor, hasPeers, guard, ballasted = nodeDisk } = options;
   const path = nodePathOf(resolve(dataDir), actor);
   const others = (await actorsIn(dataDir)).filter((other) => other !== actor);
   if (!hasPeers && others.length > 0 && !(await exists(identityPath(path)))) throw notMeant(dataDir, actor, others);
@@ -72,7 +77,7 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
     await makeDirectories(path);
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
   });
-  const lock = await lockDirectory(join(path, 'lock'));
+  const lock = await lockDirectory(join(path, LOCK));
   if (lock === undefined) {
     throw new FlotillaError(
       'INVALID_ARGUMENT',
@@ -85,11 +90,20 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
     await options.prepare?.(path);
     const known = await KnownMembers.open(ballasted, path);
     const identity = await establishIdentity(path, actor, known, hasPeers);
-    return new NodeDirectory(path, identity, { lock, known, hasPeers, disk: ballasted });
+    return new NodeDirectory(path, identity, { lock, guard, known, hasPeers, disk: ballasted });
   } catch (error) {
+    guard?.stop();
     await lock.release();
     throw error;
   }
+}
+
+interface DirectoryParts {
+  readonly lock?: DirectoryLock;
+  readonly guard?: DirectoryGuard | undefined;
+  readonly known: KnownMembers;
+  readonly hasPeers: boolean;
+  readonly disk: Disk;
 }
 
 /** A node's folder, held by this process until it is closed. */
@@ -97,6 +111,7 @@ export class NodeDirectory {
   readonly path: string;
   /** What this node remembers of the others beside its log. */
   readonly known: KnownMembers;
+  readonly guard: DirectoryGuard | undefined;
   private readonly lock: DirectoryLock | undefined;
   private readonly hasPeers: boolean;
   readonly disk: Disk;
@@ -105,17 +120,15 @@ export class NodeDirectory {
   private changing: Promise<unknown> = Promise.resolve();
 
   /** @internal Use {@link openNodeDirectory}. */
-  constructor(
-    path: string,
-    identity: NodeIdentity,
-    { lock, known, hasPeers, disk }: { lock?: DirectoryLock; known: KnownMembers; hasPeers: boolean; disk: Disk },
-  ) {
+  constructor(path: string, identity: NodeIdentity, { lock, guard, known, hasPeers, disk }: DirectoryParts) {
     this.path = path;
     this.current = identity;
     this.lock = lock;
     this.disk = disk;
     this.known = known;
     this.hasPeers = hasPeers;
+    this.guard = guard;
+    this.watch();
   }
 
   get identity(): NodeIdentity {
@@ -197,7 +210,11 @@ export class NodeDirectory {
     await this.changing;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
+    this.guard?.check();
+    // This replaces the folder of the groups.
+    this.guard?.stop();
     const begun = await beginAnew(this.path, former, why.message);
+    this.watch();
     if (begun === undefined) throw found.clusterId === undefined ? why : aloneWithDamage(why, this.path);
     await this.change(() => startedAgain(begun.identity));
     return begun.aside;
@@ -220,7 +237,12 @@ export class NodeDirectory {
   /** Gives the folder free for another process. */
   async close(): Promise<void> {
     await Promise.allSettled([this.changing, this.known.settled]);
+    this.guard?.stop();
     await this.lock?.release();
+  }
+
+  private watch(): void {
+    this.guard?.watch(lockFileIn(join(this.path, LOCK)), this.groupsPath);
   }
 
   /** Changes run one at a time, so that none of them overwrites a raised format. */

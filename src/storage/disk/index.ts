@@ -4,6 +4,7 @@ export * from './descriptors.js';
 export * from './disk.js';
 export * from './durable-files.js';
 export * from './environment-failure.js';
+export { type Fence, fencedDisk } from './fenced-disk.js';
 export * from './guard-formats.js';
 export * from './node-files.js';
 export * from './pooled-handle.js';

@@ -1,4 +1,3 @@
-export { type DirectoryLock, lockDirectory } from './directory-lock.js';
 export { openLevelDatabase } from './level-database.js';
 export { liveTables } from './manifest.js';
 export { isThere, withMirror, withOriginalPath } from './mirror.js';

@@ -1,6 +1,6 @@
 /** What a node does with data that it must not vote on: as one of several, and alone. */
 import assert from 'node:assert/strict';
-import { copyFile, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../../src/base/index.js';
@@ -126,17 +126,12 @@ test('a node does not begin anew in the folder of another actor', async (t) => {
   });
 });
 
-test('a damaged lock is made anew, and held as ever', async (t) => {
+test('the contents of the lock folder do not matter', async (t) => {
   const { dir, path } = await memberOfThree(t);
-  for (const kind of [/^CURRENT$/, /^MANIFEST/, /\.log$/]) {
-    const name = (await readdir(join(path, 'lock'))).find((one) => kind.test(one));
-    assert.ok(name !== undefined, String(kind));
-    const file = join(path, 'lock', name);
-    await writeFile(file, Buffer.alloc((await readFile(file)).length));
-    const directory = await open(dir);
-    await assert.rejects(open(dir), { code: 'INVALID_ARGUMENT', message: /already running/ }, name);
-    await directory.close();
-  }
+  for (const name of ['LOCK', 'CURRENT', 'MANIFEST-000002']) await writeFile(join(path, 'lock', name), 'garbage');
+  const directory = await open(dir);
+  await assert.rejects(open(dir), { code: 'INVALID_ARGUMENT', message: /already running/ });
+  await directory.close();
 });
 
 test('openStorage refuses an older copy of the hard state', async (t) => {

@@ -1,0 +1,97 @@
+import { closeSync, openSync, statSync } from 'node:fs';
+import { performance } from 'node:perf_hooks';
+import { FlotillaError } from '../../base/index.js';
+import { type Fence, systemCodeOf } from '../disk/index.js';
+
+/** How soon an idle node notices the loss. */
+const IDLE_CHECK_MS = 1000;
+/** A check takes a few microseconds. Under load, writes within this interval share one. */
+const WRITE_CHECK_MS = 1;
+
+const GONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP', 'ESTALE']);
+
+interface Watched {
+  readonly path: string;
+  readonly inode: string | undefined;
+}
+
+/**
+ * Detects that a running node's directory was deleted, renamed or replaced. Writes to open files would still succeed,
+ * but no restart would find them, and the paths may belong to a new owner. A loss is permanent.
+ */
+export class DirectoryGuard implements Fence {
+  /** Resolves when a loss is detected, before the operation that detected it rejects. */
+  readonly lost: Promise<FlotillaError>;
+  private report: (loss: FlotillaError) => void = () => undefined;
+  private loss: FlotillaError | undefined;
+  private watched: readonly Watched[] = [];
+  private folderDescriptor: number | undefined;
+  private timer: NodeJS.Timeout | undefined;
+  private checkedMs = Number.NEGATIVE_INFINITY;
+
+  constructor() {
+    this.lost = new Promise((resolve) => {
+      this.report = resolve;
+    });
+  }
+
+  /** Expects both paths to keep their current inodes. The caller keeps the lock file open. */
+  watch(lockFile: string, folder: string): void {
+    this.stop();
+    // File systems reuse the inode number of a deleted folder at once, unless it is still open.
+    this.folderDescriptor = openSync(folder, 'r');
+    this.watched = [folder, lockFile].map((path) => ({ path, inode: inodeOf(path) }));
+    this.timer = setInterval(() => this.detect(), IDLE_CHECK_MS).unref();
+  }
+
+  stop(): void {
+    clearInterval(this.timer);
+    if (this.folderDescriptor !== undefined) closeSync(this.folderDescriptor);
+    this.folderDescriptor = undefined;
+    this.watched = [];
+  }
+
+  /** Returns the loss, if there is one. */
+  detect(): FlotillaError | undefined {
+    if (this.loss !== undefined) return this.loss;
+    this.checkedMs = performance.now();
+    const changed = this.watched.find(hasChanged);
+    if (changed === undefined) return undefined;
+    this.loss = new FlotillaError(
+      'FOREIGN_NODE',
+      `${changed.path} was deleted, moved or replaced while the node was running; ` +
+        'stop a node before you change its data directory',
+    );
+    this.report(this.loss);
+    return this.loss;
+  }
+
+  check(): void {
+    const loss = this.detect();
+    if (loss !== undefined) throw loss;
+  }
+
+  checkRecently(): void {
+    if (this.loss !== undefined || performance.now() - this.checkedMs >= WRITE_CHECK_MS) this.check();
+  }
+}
+
+function hasChanged({ path, inode }: Watched): boolean {
+  try {
+    return inodeOf(path) !== inode;
+  } catch {
+    // Other errors, such as EIO, say nothing about ownership. The next write reports them.
+    return false;
+  }
+}
+
+/** Undefined if the path leads nowhere. */
+function inodeOf(path: string): string | undefined {
+  try {
+    const { dev, ino } = statSync(path, { bigint: true });
+    return `${dev}:${ino}`;
+  } catch (error) {
+    if (GONE_CODES.has(systemCodeOf(error))) return undefined;
+    throw error;
+  }
+}

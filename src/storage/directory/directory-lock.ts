@@ -1,0 +1,95 @@
+import { mkdir, realpath } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { FlotillaError, messageOf } from '../../base/index.js';
+import { systemCodeOf } from '../disk/index.js';
+import { type KernelLocks, kernelLocks, type LockMode, type Unlock } from './kernel-lock.js';
+
+/** A lock that the kernel releases when the process ends, however it ends. */
+export interface DirectoryLock {
+  /** Idempotent. */
+  release(): Promise<void>;
+}
+
+/** Earlier releases open the lock folder as a LevelDB database, which locks this file. */
+export function lockFileIn(lockPath: string): string {
+  return join(lockPath, 'LOCK');
+}
+
+/**
+ * The real paths that this thread has locked exclusively. LevelDB identifies a process's open databases by path, so a
+ * directory that was deleted and recreated is unusable until its previous owner has closed.
+ */
+const owned = new Set<string>();
+
+/**
+ * Takes exclusive ownership of the directory that contains the folder `lockPath`, and creates that folder if necessary.
+ * Returns undefined if the directory is in use, by this process or another.
+ */
+export function lockDirectory(lockPath: string): Promise<DirectoryLock | undefined> {
+  return explained(lockPath, async (locks) => {
+    await mkdir(lockPath, { mode: 0o700 }).catch((error: unknown) => {
+      if (systemCodeOf(error) !== 'EEXIST') throw error;
+    });
+    const real = await realpath(lockPath);
+    if (owned.has(real)) return undefined;
+    const unlockFile = locks.lockFile(lockFileIn(lockPath), 'exclusive');
+    if (unlockFile === undefined) return undefined;
+    owned.add(real);
+    return withFolderLock(locks, dirname(lockPath), 'exclusive', () => {
+      owned.delete(real);
+      unlockFile();
+    });
+  });
+}
+
+/**
+ * Keeps owners out of the directory that contains the folder `lockPath`, without writing to it or needing permission
+ * to. Returns undefined if it has an owner.
+ */
+export function lockDirectoryForReading(lockPath: string): Promise<DirectoryLock | undefined> {
+  return explained(lockPath, async (locks) => {
+    let unlockFile: Unlock | undefined = () => undefined;
+    try {
+      unlockFile = locks.lockFile(lockFileIn(lockPath), 'shared');
+    } catch (error) {
+      if (systemCodeOf(error) !== 'ENOENT' && systemCodeOf(error) !== 'ENOTDIR') throw error;
+    }
+    return unlockFile && withFolderLock(locks, dirname(lockPath), 'shared', unlockFile);
+  });
+}
+
+/** Also locks the directory itself, so that deleting the lock file does not admit a second owner. */
+function withFolderLock(
+  locks: KernelLocks,
+  path: string,
+  mode: LockMode,
+  unlockFile: Unlock,
+): DirectoryLock | undefined {
+  const unlocks = [unlockFile];
+  try {
+    const unlockFolder = locks.lockFolder(path, mode);
+    if (unlockFolder === undefined) {
+      unlockFile();
+      return undefined;
+    }
+    unlocks.unshift(unlockFolder);
+  } catch {
+    // Some network file systems cannot lock a directory. The file's lock still holds.
+  }
+  return {
+    async release() {
+      for (const unlock of unlocks.splice(0)) unlock();
+    },
+  };
+}
+
+async function explained(
+  lockPath: string,
+  lock: (locks: KernelLocks) => Promise<DirectoryLock | undefined>,
+): Promise<DirectoryLock | undefined> {
+  try {
+    return await lock(await kernelLocks());
+  } catch (cause) {
+    throw new FlotillaError('INVALID_ARGUMENT', `${lockPath} can't be locked: ${messageOf(cause)}`, { cause });
+  }
+}
