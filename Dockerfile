@@ -22,7 +22,7 @@ RUN npm ci --omit=dev --ignore-scripts
 FROM node:24-bookworm-slim
 # An allocator that gives back what was freed: see docs/operations/deployment.md, "Memory".
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends libjemalloc2 \
+    && apt-get install --yes --no-install-recommends libjemalloc2 tini \
     && rm -rf /var/lib/apt/lists/* \
     && ln -s /usr/lib/*-linux-gnu/libjemalloc.so.2 /usr/local/lib/libjemalloc.so
 ENV NODE_ENV=production \
@@ -48,4 +48,5 @@ STOPSIGNAL SIGTERM
 # It tries HTTPS and then HTTP, because it cannot see the node's flags. It sends no secret, so any certificate will do.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=15s \
     CMD ["node", "-e", "const { env, exit } = process; const port = env.FLOTILLA_SERVER_HTTP_PORT || Number(env.FLOTILLA_SERVER_PORT || 3000) + 1000; const probe = (scheme, failed) => require(scheme).get({ host: '127.0.0.1', port, path: '/livez', rejectUnauthorized: false }, ({ statusCode }) => exit(statusCode === 200 ? 0 : 1)).on('error', failed); probe('https', () => probe('http', () => exit(1)));"]
-ENTRYPOINT ["flotilla"]
+# Process 1 ignores every signal that it has no handler for, so the node runs under an init process.
+ENTRYPOINT ["tini", "--", "flotilla"]

@@ -23,6 +23,15 @@ const standstill = new Standstill(data.tickMs);
 /** The main thread's id is the process's. */
 const MAIN_THREAD = `/proc/self/task/${process.pid}`;
 
+/** The status that a shell or an init process reports for SIGABRT. */
+const ABORTED_STATUS = 134;
+
+/**
+ * Linux drops the signals that process 1 sends to itself, even SIGKILL, and `process.exit` ends only this thread. The
+ * C library is loaded in advance, because a hung process may be unable to read files.
+ */
+const exitProcess = process.pid === 1 ? (await import('koffi')).load(null).func('void _exit(int)') : undefined;
+
 const ticking = setInterval(() => {
   // Whoever debugs the process stops it at will, and sees where it is.
   if (Atomics.load(data.shared, DEBUGGED) !== 0) return;
@@ -53,6 +62,7 @@ async function end(stoodMs: number): Promise<void> {
  * No signal handler of JavaScript can run any more. SIGABRT leaves a core file where the system is told to keep those.
  */
 function endProcess(): void {
+  exitProcess?.(ABORTED_STATUS);
   if (process.platform !== 'win32') process.kill(process.pid, 'SIGABRT');
   // A host program may have taken SIGABRT for itself.
   setTimeout(() => process.kill(process.pid, 'SIGKILL'), process.platform === 'win32' ? 0 : REPORT_WAIT_MS);

@@ -155,3 +155,8 @@ test('Dockerfile: runs as another user than root, with production packages only,
   // A node needs what `USER` may not create: the folder of the volume belongs to it before.
   assert.ok(last.indexOf('chown node:node /data') < last.indexOf('VOLUME /data'));
 });
+
+test('Dockerfile: installs an init process and runs the node under it', () => {
+  assert.match(lastStage(), /apt-get install .* tini\b/);
+  assert.match(lastStage(), /^ENTRYPOINT \["tini", "--", "flotilla"\]$/m);
+});

@@ -21,7 +21,7 @@ spec:
           containers:
             - name: backup
               {{- include "flotilla.container" . | nindent 14 }}
-              command: [flotilla]
+              command: [tini, --, flotilla]
               args:
                 - backup
                 - --all

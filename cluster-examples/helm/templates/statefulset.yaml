@@ -32,8 +32,10 @@ spec:
       containers:
         - name: flotilla
           {{- include "flotilla.container" . | nindent 10 }}
-          # Ordinals start at 0 and actor ids at 1.
+          # Ordinals start at 0 and actor ids at 1. The command replaces the image's entry point, including tini.
           command:
+            - tini
+            - --
             - sh
             - -c
             - 'exec flotilla serve --actor-id "$((${POD_NAME##*-} + 1))" "$@"'

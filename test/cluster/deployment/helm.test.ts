@@ -71,7 +71,7 @@ function createPod(folder, name, { containers: [container], volumes, securityCon
       own(join(path, item.path), secret.defaultMode);
     }
   }
-  const env = { PATH: `${folder}:${process.env['PATH']}`, HOME: root, NODE_EXTRA_CA_CERTS: '' };
+  const env = { PATH: `${folder}:${process.env['PATH']}`, HOME: root, TINI_SUBREAPER: '1', NODE_EXTRA_CA_CERTS: '' };
   const local = (text) =>
     text
       .replace(/\$\((\w+)\)/g, (_, variable) => env[variable])
@@ -90,7 +90,14 @@ function createPod(folder, name, { containers: [container], volumes, securityCon
 
 test('three nodes, their probes and the backup job work as rendered', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-helm-'));
-  context.after(() => killCommands().then(() => rmSync(folder, { recursive: true })));
+  const nodes = [];
+  context.after(async () => {
+    // Outside a container, killing tini would leave its node running.
+    for (const node of nodes) node.kill('SIGTERM');
+    await Promise.all(nodes.map((node) => node.result()));
+    await killCommands();
+    rmSync(folder, { recursive: true });
+  });
   chmodSync(folder, 0o755);
   writeFileSync(join(folder, 'flotilla'), `#!/bin/sh\nexec '${process.execPath}' '${COMMAND}' "$@"\n`, { mode: 0o755 });
   const key = new TestKey(folder, 'secret');
@@ -98,7 +105,9 @@ test('three nodes, their probes and the backup job work as rendered', async (con
   const { StatefulSet, CronJob } = await render(`${EVERYTHING},ports.grpc=${port},ports.http=${port + 1000}`);
   const { spec } = StatefulSet.spec.template;
   const pods = [0, 1, 2].map((ordinal) => createPod(folder, `${StatefulSet.metadata.name}-${ordinal}`, spec, key));
-  const nodes = pods.map((start) => start());
+  for (const { containers } of [spec, CronJob.spec.jobTemplate.spec.template.spec])
+    assert.deepEqual(containers[0].command.slice(0, 2), ['tini', '--']);
+  nodes.push(...pods.map((start) => start()));
 
   const { startupProbe, livenessProbe, readinessProbe, ports } = spec.containers[0];
   for (const [ordinal, node] of nodes.entries())

@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import * as v from 'valibot';
+import { scratchDirectory } from '../../storage/fixture.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
 const STAND_STILL = fileURLToPath(new URL('../../support/faults/stand-still.cjs', import.meta.url));
@@ -67,6 +70,29 @@ for (const [way, place] of [
       else assert.match(line.stack?.[0] ?? '', place);
       assert.ok(error.includes(line.msg) && error.includes(line.stack?.[0] ?? 'native code'), error);
     });
+  });
+}
+
+const NEW_PID_NAMESPACE = ['--pid', '--fork', '--kill-child', '--mount-proc'];
+const skip = spawnSync('unshare', [...NEW_PID_NAMESPACE, 'true']).status !== 0 && 'cannot create a PID namespace';
+const childOf = (pid: number): number => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'));
+
+for (const [role, init] of [
+  ['as process 1', []],
+  ['under tini', ['tini', '--']],
+] as const) {
+  test(`the watchdog ends a node that runs in a container ${role}`, { skip }, async (t) => {
+    const serve = [COMMAND, '-p', '0', '--http-port', '0', '-d', await scratchDirectory(t), ...args];
+    const command = [...NEW_PID_NAMESPACE, ...init, process.execPath, '--require', STAND_STILL, ...serve];
+    const container = new CommandProcess('unshare', command, { env: { STAND_STILL: 'waiting' } });
+    t.after(() => container.kill('SIGKILL'));
+    await until('the node is ready', () => container.stdout.includes('"ready"'));
+    const first = childOf(container.pid);
+    process.kill(init.length === 0 ? first : childOf(first), 'SIGUSR2');
+    await until('the container has ended', () => container.exit !== undefined);
+    const { code, stderr } = await container.result();
+    assert.equal(code, 134);
+    assert.match(stderr, /the watchdog is terminating the node/);
   });
 }
 
