@@ -1,4 +1,5 @@
 import { LIMITS } from '../../base/index.js';
+import type { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 
 /**
@@ -7,16 +8,19 @@ import type { Hosts } from './hosts.js';
  */
 export class AnswerTimeout {
   private readonly hosts: Pick<Hosts, 'all'>;
+  private readonly firstContact: Pick<FirstContact, 'minTimeoutMs'> | undefined;
   private tooSlow = 0;
   private lengthenedMs: number = LIMITS.clientOverdueMs;
   private lengthenedUntilMs = 0;
 
-  constructor(hosts: Pick<Hosts, 'all'>) {
+  constructor(hosts: Pick<Hosts, 'all'>, firstContact?: Pick<FirstContact, 'minTimeoutMs'>) {
     this.hosts = hosts;
+    this.firstContact = firstContact;
   }
 
   get ms(): number {
-    return performance.now() < this.lengthenedUntilMs ? this.lengthenedMs : LIMITS.clientOverdueMs;
+    const usualMs = performance.now() < this.lengthenedUntilMs ? this.lengthenedMs : LIMITS.clientOverdueMs;
+    return Math.max(usualMs, this.firstContact?.minTimeoutMs ?? 0);
   }
 
   /** The same for what only a leader can say: where that is lost, there is another one by then. */

@@ -32,7 +32,8 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
   for (;;) {
     try {
       if (!isRead || options.feature !== undefined) await requireAnswer(context, attempts, options);
-      const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), attemptMs);
+      const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
+      const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), limitMs);
       const call = { timeoutMs, signal };
       const response = await askOnce(context, attempts.address, service, name, request, call);
       attempts.contact();
@@ -48,7 +49,7 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
  * A change that was sent to a node which is silent could neither be given up nor asked for elsewhere: so it goes to one
  * that has just answered.
  */
-async function requireAnswer(
+export async function requireAnswer(
   context: ClientContext,
   attempts: Attempts,
   { signal, feature }: AskOptions,

@@ -97,7 +97,7 @@ export class Attempts {
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
     this.options = options;
-    this.answerTimeout = new AnswerTimeout(context.hosts);
+    this.answerTimeout = new AnswerTimeout(context.hosts, context.pool.firstContact);
     this.address = context.hosts.preferred;
     this.throwIfStopped();
   }
@@ -153,14 +153,18 @@ export class Attempts {
     failure: FlotillaError,
     { goesOn = false, isEndless: outlastsOutages = false, mayIdle = false }: Leniency = {},
   ): Promise<void> {
-    const { hosts, closing } = this.context;
+    const { hosts, closing, pool, connectTimeoutMs } = this.context;
     const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
     // Another host may be of the right cluster, or of a version that knows the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
     if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
     if (!isRead && failure.uncertain) this.doubt = failure;
-    if (this.askedMs !== undefined) this.answerTimeout.gaveUpAfter(performance.now() - this.askedMs);
+    if (this.askedMs !== undefined) {
+      const waitedMs = performance.now() - this.askedMs;
+      this.answerTimeout.gaveUpAfter(waitedMs);
+      pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
+    }
     if (!isForeign && !isSilence(failure)) this.answered = true;
     if (this.reason === undefined || !isSilence(failure)) this.reason = failure;
     // Further calls do not begin with it.
@@ -171,7 +175,7 @@ export class Attempts {
     this.isEndless = isEndless;
     const { retryAfterMs = 0 } = failure;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
-      throw this.final(isSilence(this.reason) ? unreachableError(hosts, this.reason) : this.reason);
+      throw this.final(isSilence(this.reason) ? unreachableError(hosts, this.reason, this.patienceMs) : this.reason);
     // Each node has a rate limit of its own: it is not got round by asking the next one.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
     await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
@@ -197,8 +201,9 @@ export class Attempts {
 
   /** Short where the addresses may be wrong altogether: no node of this cluster was ever met, or one of another is. */
   private get patienceMs(): number {
-    const { cluster, timeoutMs, connectTimeoutMs } = this.context;
-    const isFound = (this.answered || cluster.isMet) && this.reason?.code !== 'FOREIGN_NODE';
+    const { cluster, pool, timeoutMs, connectTimeoutMs } = this.context;
+    const isFound =
+      (this.answered || cluster.isMet || pool.firstContact.hasResponded) && this.reason?.code !== 'FOREIGN_NODE';
     return isFound ? timeoutMs : connectTimeoutMs;
   }
 }
@@ -212,9 +217,11 @@ function isSilence({ code }: FlotillaError): boolean {
   return code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED';
 }
 
-/** What a client says that found no node at all. */
-export function unreachableError(hosts: Hosts, cause: unknown): FlotillaError {
-  const reason = messageOf(cause).replace(/^.*can't be reached: /s, '');
+/** The error of a call that found no node. It reports the call's time limit in place of that of one attempt. */
+export function unreachableError(hosts: Hosts, cause: unknown, limitMs: number): FlotillaError {
+  const reason = messageOf(cause)
+    .replace(/^.*can't be reached: /s, '')
+    .replace(/ within [\d.]+ m?s\b/, ` within ${limitMs} ms`);
   const hint = reason.startsWith('the server') ? '' : 'is one running there? ';
   return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint}${reason}`, {
     cause,

@@ -4,6 +4,7 @@ import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js
 import { type ClusterPin, isUnknownMethod, RpcClient } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { connected } from './connected.js';
+import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 import { keepLearning } from './member-discovery.js';
 import { Multiplexer } from './multiplexer.js';
@@ -47,6 +48,7 @@ interface Slot {
 
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
+  readonly firstContact: FirstContact;
   private readonly context: PoolContext;
   private readonly lanes: Record<Lane, Map<string, Slot>> = {
     calls: new Map(),
@@ -62,6 +64,7 @@ export class ConnectionPool {
   constructor({ hosts, cluster }: Omit<PoolContext, 'closing'>) {
     setMaxListeners(0, this.closing.signal);
     this.context = { hosts, cluster, closing: this.closing.signal };
+    this.firstContact = new FirstContact(this.context);
   }
 
   /** Keeps the pool open until the client has left. */
@@ -162,8 +165,14 @@ export class ConnectionPool {
       slots.delete(other);
       connection.close();
     }
+    const { keepaliveTimeMs, keepaliveTimeoutMs } = lane === 'reads' || lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE;
     const options = {
-      ...(lane === 'reads' || lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE),
+      keepaliveTimeMs,
+      // A ping that times out within one round trip would end every read.
+      keepaliveTimeoutMs: Math.max(
+        keepaliveTimeoutMs,
+        Math.min(this.firstContact.minTimeoutMs, LIMITS.clientOverdueMsMax),
+      ),
       pingsWhenIdle: false,
       cluster,
     };

@@ -64,6 +64,7 @@ export class BatchSender implements ProduceLinkEvents {
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
       onUnreachable: (error) => this.rejectAll(error),
+      firstContact: context.pool.firstContact,
       ...context,
     });
     this.answers = new AnswerWatch(

@@ -1,11 +1,13 @@
 import { type FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { AnswerTimeout } from '../connection/answer-timeout.js';
 import { BackOff, type ClientContext, unreachableError } from '../connection/attempts.js';
+import type { FirstContact } from '../connection/first-contact.js';
 import type { ProduceLink } from './produce-link.js';
 import { isOutOfConnections } from './refusals.js';
 
 export interface LinkKeeperOptions
   extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
+  readonly firstContact?: FirstContact;
   /** Rejects with UNREACHABLE where that fails, or takes longer; until it resolves nothing can have been sent. */
   readonly openLink: (address: string, timeoutMs: number) => Promise<ProduceLink>;
   /** A link is open, or may be left: look what there is to do. */
@@ -60,7 +62,7 @@ export class LinkKeeper {
 
   constructor(options: LinkKeeperOptions) {
     this.options = options;
-    this.answerTimeout = new AnswerTimeout(options.hosts);
+    this.answerTimeout = new AnswerTimeout(options.hosts, options.firstContact);
   }
 
   /** The link to send on. */
@@ -80,6 +82,13 @@ export class LinkKeeper {
 
   get draining(): boolean {
     return this.state.name === 'draining';
+  }
+
+  /** Once a slow host has responded, only the timeouts of the batches end the search. */
+  private get searchLeftMs(): number {
+    if (this.searchEndsMs === undefined || this.options.firstContact?.hasResponded === true)
+      return Number.POSITIVE_INFINITY;
+    return this.searchEndsMs - performance.now();
   }
 
   private get isAskingOthers(): boolean {
@@ -243,13 +252,15 @@ export class LinkKeeper {
     this.state = connecting;
     const askedMs = performance.now();
     this.searchEndsMs ??= askedMs + this.options.connectTimeoutMs;
-    const timeoutMs = Math.ceil(Math.min(this.answerTimeout.ms, Math.max(1, this.searchEndsMs - askedMs)));
+    const timeoutMs = Math.ceil(Math.min(this.answerTimeout.ms, Math.max(1, this.searchLeftMs)));
     try {
       const link = await this.options.openLink(address, timeoutMs);
       if (this.state === connecting) this.opened(link);
       else link.close();
     } catch (error) {
-      this.answerTimeout.gaveUpAfter(performance.now() - askedMs);
+      const waitedMs = performance.now() - askedMs;
+      this.answerTimeout.gaveUpAfter(waitedMs);
+      this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
       if (this.state === connecting) this.failedAttempt(address, toFlotillaError(error));
     }
   }
@@ -275,8 +286,8 @@ export class LinkKeeper {
     this.options.hosts.failed(address);
     this.pause(this.backOff.nextMs());
     this.unreachableBecause ??= error;
-    if (performance.now() < (this.searchEndsMs ?? Number.POSITIVE_INFINITY)) return;
-    const reason = unreachableError(this.options.hosts, this.unreachableBecause);
+    if (this.searchLeftMs > 0) return;
+    const reason = unreachableError(this.options.hosts, this.unreachableBecause, this.options.connectTimeoutMs);
     this.searchEndsMs = undefined;
     this.unreachableBecause = undefined;
     this.options.onUnreachable(reason);

@@ -2,6 +2,7 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { RpcClient } from '../../rpc/index.js';
 import { packBody, proto } from '../../wire/index.js';
+import { requireAnswer } from '../connection/ask-in-turn.js';
 import { Attempts, type ClientContext } from '../connection/attempts.js';
 import { KEEPALIVE } from '../connection/connection-pool.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
@@ -60,6 +61,8 @@ export class Publisher {
     const attempts = new Attempts(this.context, { signal });
     for (;;) {
       try {
+        // A publish to a silent host would have an unknown outcome, so it could not wait for a slow one or move on.
+        if (!this.context.cluster.isMet) await requireAnswer(this.context, attempts, { signal });
         // To give up early helps only where the next call can go to another node.
         const timeoutMs = this.context.hosts.all.length > 1 ? attempts.changeMs(PATIENCE) : this.context.timeoutMs;
         const call = { timeoutMs, signal };
