@@ -1,10 +1,11 @@
 import { Command, CommanderError, Option } from 'commander';
+import { oneLine } from '../src/base/index.js';
 import { VERSION } from '../src/node/config/index.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
 import { addFlagChecks } from './flag-checks.js';
 import { foreignBytesProblem } from './io/foreign-bytes.js';
 import { COMMON_OPTIONS } from './io/options.js';
-import { EXIT, oneLine, reportError, tellError } from './io/output.js';
+import { EXIT, reportError, tellError } from './io/output.js';
 import { findSubcommand, withVocabulary } from './vocabulary.js';
 
 /** Each command's module is loaded only when it is needed: starting up is most of a short command's time. */

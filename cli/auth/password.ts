@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS, oneLine } from '../../src/base/index.js';
 import { asUtf8, decodeText } from '../../src/wire/text/index.js';
 import { linesOf, standardInput } from '../events/lines.js';
 import type { Settings } from '../io/options.js';
@@ -39,7 +39,7 @@ async function* linesOfInput(): AsyncGenerator<string, undefined> {
 }
 
 async function askFor(prompt: string): Promise<string> {
-  process.stderr.write(`${prompt}: `);
+  process.stderr.write(`${oneLine(prompt)}: `);
   const unseen = new Writable({ write: (_, __, done) => done() });
   const terminal = createInterface({ input: process.stdin, output: unseen, terminal: true });
   try {

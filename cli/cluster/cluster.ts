@@ -1,9 +1,9 @@
 import { Command } from 'commander';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS, oneLine } from '../../src/base/index.js';
 import type { NodeStatus } from '../../src/client/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { alignedLines, note, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
+import { alignedLines, note, printColored, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
 import { caCommand } from './cluster-ca.js';
 import { recoverCommand } from './cluster-recover.js';
 
@@ -166,7 +166,7 @@ function statusCommand(): Command {
     const settings = new Settings(command);
     const json = settings.flag('json');
     const nodes = await withReader(settings, (client) => withProgress('fetching member status', () => client.status()));
-    await printResult(json ? nodes.map(toJson) : tableOf(nodes, showsColours()));
+    await (json ? printResult(nodes.map(toJson)) : printColored(tableOf(nodes, showsColours())));
   });
 }
 
@@ -206,9 +206,9 @@ export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string 
     const state = [...(node.drained ? ['drained'] : []), ...(node.away ? ['away'] : [])].join() || 'active';
     return [String(node.actorId), node.address, node.role ?? '-', ...figures, node.reachable ? 'yes' : 'no', state];
   });
-  const [header = '', ...lines] = alignedLines([HEADER, ...rows]);
+  const [header = '', ...lines] = alignedLines([HEADER, ...rows]).map(oneLine);
   const styled = lines.map((line, position) => (colours ? colour(nodes[position], line) : line));
-  return `${[header, ...styled, ...nodes.flatMap(quarantineLines)].join('\n')}\n`;
+  return `${[header, ...styled, ...nodes.flatMap(quarantineLines).map(oneLine)].join('\n')}\n`;
 }
 
 function quarantineLines({ actorId, quarantinedReplicas = [] }: NodeStatus): string[] {

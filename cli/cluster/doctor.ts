@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { type Finding, FlotillaError } from '../../src/base/index.js';
+import { type Finding, FlotillaError, oneLine } from '../../src/base/index.js';
 import { clientCommand, durationOf, Settings, withReader } from '../io/options.js';
-import { EXIT, oneLine, printResult, withProgress } from '../io/output.js';
+import { EXIT, printResult, withProgress } from '../io/output.js';
 
 const TIMEOUT_MS = 12_000;
 

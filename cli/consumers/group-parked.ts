@@ -1,9 +1,10 @@
 import { Command } from 'commander';
+import { oneLine } from '../../src/base/index.js';
 import type { ParkedEvent, ParkedOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { escapeControlsInJson, Output, oneLine, printResult } from '../io/output.js';
+import { Output, printResult } from '../io/output.js';
 
 /** A webhook is a consumer group too, so both families share some commands. */
 export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
@@ -45,7 +46,7 @@ function listCommand(family: Family): Command {
     output.whenClosed(() => stop.abort());
     await withReader(settings, async (client) => {
       for await (const parked of client.group(name).parked(selection)) {
-        await output.write(`${line(parked, output.isTerminal)}\n`);
+        await output.write(`${line(parked)}\n`);
         if (stop.signal.aborted) return;
       }
     });
@@ -58,9 +59,8 @@ function textOf({ event, attempts, reason, parkedAt }: ParkedEvent): string {
 }
 
 /** The event's JSON form, and what is known of it beside. */
-function jsonOf({ event, ...parked }: ParkedEvent, isTerminal: boolean): string {
-  const json = JSON.stringify({ ...event.toJSON(), ...parked });
-  return isTerminal ? escapeControlsInJson(json) : json;
+function jsonOf({ event, ...parked }: ParkedEvent): string {
+  return JSON.stringify({ ...event.toJSON(), ...parked });
 }
 
 const UNPARKING = {

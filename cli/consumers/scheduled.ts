@@ -1,9 +1,10 @@
 import { Command } from 'commander';
+import { oneLine } from '../../src/base/index.js';
 import type { Event } from '../../src/client/index.js';
 import { compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { escapeControlsInJson, Output, oneLine, printResult } from '../io/output.js';
+import { Output, printResult } from '../io/output.js';
 
 /** `flotilla scheduled …`: events that are waiting for their delivery time. */
 export function scheduledCommand(): Command {
@@ -48,7 +49,7 @@ function textOf({ id, deliverAt, namespace }: Event): string {
 }
 
 function jsonOf(event: Event): string {
-  return escapeControlsInJson(JSON.stringify(event));
+  return JSON.stringify(event);
 }
 
 const CANCEL_HELP = `No consumer group or webhook will receive the event, but it stays in the stream.

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS, oneLine } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
@@ -12,7 +12,7 @@ import {
   withClient,
   withReader,
 } from '../io/options.js';
-import { oneLine, printResult, tableOf } from '../io/output.js';
+import { printResult, tableOf } from '../io/output.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
 import { ORDERS, resetCommand } from './group.js';
 import { parkedCommand } from './group-parked.js';

@@ -1,9 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { LIMITS } from '../../src/base/index.js';
+import { escapeControls, LIMITS } from '../../src/base/index.js';
 import { environmentName } from '../../src/node/config/index.js';
-import { escapeControls } from '../io/output.js';
 import { type NodeLayout, serveArguments } from './layout.js';
 import { BLOCKED_PORTS } from './supervised-node.js';
 

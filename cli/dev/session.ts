@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { messageOf } from '../../src/base/index.js';
-import { EXIT, escapeControls } from '../io/output.js';
+import { escapeControls, messageOf } from '../../src/base/index.js';
+import { EXIT } from '../io/output.js';
 import { onNpmGone } from '../server/stop-requests.js';
 import { readyMessage, restartCommand } from './instructions.js';
 import { type DevOptions, HOST, layoutsOf } from './layout.js';

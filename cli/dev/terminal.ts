@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { emitKeypressEvents, type Key } from 'node:readline';
+import { escapeControls } from '../../src/base/index.js';
 import { showsColours } from '../io/output.js';
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
@@ -43,14 +44,14 @@ export class Screen {
   private footer: readonly Line[] = [];
 
   print(message: string): void {
-    this.draw(`${message}\n`, this.footer);
+    this.draw(`${escapeControls(message)}\n`, this.footer);
   }
 
   setFooter(lines: readonly Line[]): void {
     // A terminal of unknown size reports zero.
     const fitted = lines
       .slice(0, (process.stdout.rows || 24) - 1)
-      .map(({ text, color }) => ({ text: text.slice(0, width() - 1), color }));
+      .map(({ text, color }) => ({ text: escapeControls(text).slice(0, width() - 1), color }));
     if (JSON.stringify(fitted) !== JSON.stringify(this.footer)) this.draw('', fitted);
   }
 

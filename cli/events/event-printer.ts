@@ -1,5 +1,6 @@
+import { escapeControls } from '../../src/base/index.js';
 import type { Event } from '../../src/client/index.js';
-import { escapeControls, escapeControlsInJson, type Output } from '../io/output.js';
+import type { Output } from '../io/output.js';
 
 /** How events are printed. */
 export interface EventStyle {
@@ -12,13 +13,13 @@ export interface EventStyle {
 export type Print = (event: Event) => Promise<void> | undefined;
 
 export function printerFor({ json, verbose }: EventStyle, output: Output): Print {
-  if (json) return (event) => output.write(`${forTerminal(JSON.stringify(event), output, escapeControlsInJson)}\n`);
+  if (json) return (event) => output.write(`${JSON.stringify(event)}\n`);
   return (event) => {
     const { parentId, data } = event;
     const parent = parentId === undefined ? '' : `, Parent: ${parentId}`;
     const time = verbose ? `Timestamp: ${event.timestamp.toISOString()}\n` : '';
     const due = verbose && event.deliverAt ? `DeliverAt: ${event.deliverAt.toISOString()}\n` : '';
-    const namespace = forTerminal(event.namespace, output, escapeControls);
+    const namespace = output.isTerminal ? escapeControls(event.namespace) : event.namespace;
     const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}${due}`;
     if (data.byteLength === 0) return output.write(head);
     if (output.isTerminal) return output.write(`${head}${escapeControls(event.text())}\n`);
@@ -27,8 +28,4 @@ export function printerFor({ json, verbose }: EventStyle, output: Output): Print
     output.collect(data);
     return output.write('\n');
   };
-}
-
-function forTerminal(text: string, output: Output, escaped: (text: string) => string): string {
-  return output.isTerminal ? escaped(text) : text;
 }

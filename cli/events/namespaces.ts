@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { compileGlob } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
-import { escapeControls, escapeControlsInJson, Output } from '../io/output.js';
+import { Output } from '../io/output.js';
 
 const HELP = `Counts cover the retained events known to the responding node.
 
@@ -34,8 +34,7 @@ export function namespacesCommand(): Command {
         if (output.closed) break;
         const { namespace, count, firstId, lastId } = summary;
         const line = json ? JSON.stringify(summary) : `${namespace}  ${count}  ${firstId}  ${lastId}`;
-        const escaped = json ? escapeControlsInJson(line) : escapeControls(line);
-        await output.write(`${output.isTerminal ? escaped : line}\n`);
+        await output.write(`${line}\n`);
       }
     });
     await output.flush();

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { DURATION_UNITS } from '../../src/base/index.js';
+import { DURATION_UNITS, oneLine } from '../../src/base/index.js';
 import type { Trace, TracedEvent } from '../../src/client/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
-import { escapeControlsInJson, Output, oneLine, warn } from '../io/output.js';
+import { Output, warn } from '../io/output.js';
 
 const HELP = `Follows parent ids (see produce -P). Each line shows the id, the time since the first
 event, the namespace and the type. Exits with code 1 if the event is not found.
@@ -31,7 +31,7 @@ export function traceCommand(): Command {
     };
     const trace = await withReader(settings, (client) => client.trace(id, options));
     const output = new Output();
-    const lines = settings.flag('json') ? jsonLines(trace, output.isTerminal) : treeLines(trace);
+    const lines = settings.flag('json') ? jsonLines(trace) : treeLines(trace);
     for (const line of lines) {
       if (output.closed) break;
       await output.write(`${line}\n`);
@@ -41,11 +41,9 @@ export function traceCommand(): Command {
   });
 }
 
-function* jsonLines({ events }: Trace, isTerminal: boolean): Generator<string> {
-  for (const { id, parentId, namespace, timestamp, type, depth } of events) {
-    const json = JSON.stringify({ id, parentId, namespace, timestamp, type, depth });
-    yield isTerminal ? escapeControlsInJson(json) : json;
-  }
+function* jsonLines({ events }: Trace): Generator<string> {
+  for (const { id, parentId, namespace, timestamp, type, depth } of events)
+    yield JSON.stringify({ id, parentId, namespace, timestamp, type, depth });
 }
 
 /** Of an event deeper than this only so many branches above it are drawn: lines would become as long as the tree. */

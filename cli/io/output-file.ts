@@ -4,6 +4,7 @@ import { Socket } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
+import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
 import { EXIT, Output } from './output.js';
 
@@ -17,7 +18,8 @@ export async function writeToFile(path: string, run: (output: Output) => Promise
   if (present !== undefined && !present.isFile()) {
     // Before `run` listens for Ctrl-C: to open a FIFO waits for its reader.
     const fd = await promisify(open)(path, 'w');
-    return await writeTo(present.isFIFO() ? new Socket({ fd, readable: false }) : createWriteStream('', { fd }), run);
+    const device = present.isFIFO() ? new Socket({ fd, readable: false }) : createWriteStream('', { fd });
+    return await writeTo(Object.assign(device, { isTTY: isatty(fd) }), run);
   }
   const target = await targetOf(path);
   const unfinished = `${target}.${process.pid}.part`;

@@ -1,5 +1,13 @@
 import type { Writable } from 'node:stream';
-import { ERRORS, FlotillaError, messageOf, SIZE_UNITS } from '../../src/base/index.js';
+import {
+  ERRORS,
+  escapeControlsInJson,
+  FlotillaError,
+  messageOf,
+  oneLine,
+  SIZE_UNITS,
+  stringifyJson,
+} from '../../src/base/index.js';
 
 /** Exit codes of the command line; those of a failed operation stand in the table of errors. */
 export const EXIT = { success: 0, failed: 1, usage: 2, interrupted: 130 } as const;
@@ -12,6 +20,7 @@ const CHUNK_BYTES = 64 * 1024;
 /**
  * Results, on stdout or in a file. Collects small pieces, and makes the writer wait while a
  * slow reader of the pipe has not taken what came before, so memory stays flat.
+ * Control characters are escaped for a terminal. Pipes and files get the exact bytes.
  */
 export class Output {
   readonly isTerminal: boolean;
@@ -42,6 +51,12 @@ export class Output {
 
   /** Keeps a piece for the next `write`. */
   collect(piece: string | Uint8Array): void {
+    if (!this.isTerminal) this.collectUnescaped(piece);
+    else this.collectUnescaped(escapeControlsInJson(typeof piece === 'string' ? piece : Buffer.from(piece).toString()));
+  }
+
+  /** For text with the command's own escape sequences. The caller escapes the data in it. */
+  collectUnescaped(piece: string | Uint8Array): void {
     this.pieces.push(piece);
     this.bytes += piece.length;
   }
@@ -75,7 +90,14 @@ let results: Output | undefined;
 /** A result that is known as a whole: text, or an object that goes out as JSON. */
 export async function printResult(result: string | object): Promise<void> {
   results ??= new Output();
-  results.collect(typeof result === 'string' ? result : `${JSON.stringify(result, undefined, 2)}\n`);
+  results.collect(typeof result === 'string' ? result : `${stringifyJson(result, 2)}\n`);
+  await results.flush();
+}
+
+/** Prints text with color codes, in which the caller has escaped all data. */
+export async function printColored(text: string): Promise<void> {
+  results ??= new Output();
+  results.collectUnescaped(text);
   await results.flush();
 }
 
@@ -121,32 +143,6 @@ export function note(message: string): void {
 }
 
 const CLEARED_LINE = '\r\x1b[K';
-
-/** A message may quote what a user or another node wrote: it must neither break the line nor steer a terminal. */
-export function oneLine(message: string): string {
-  return escapeControls(message.replace(/\s*[\r\n]+\s*/g, ' '));
-}
-
-/** Cc (C0, DEL, C1) and what reverses or hides the text around it. */
-const CONTROLS = /[\p{Cc}\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
-
-/** Control characters as `\x1b`, so that data can't steer the terminal it is shown on. Line breaks and tabs stay. */
-export function escapeControls(text: string): string {
-  return text.replace(CONTROLS, (character) => {
-    if (character === '\n' || character === '\t') return character;
-    const code = character.charCodeAt(0);
-    return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : escapeInJson(character);
-  });
-}
-
-/** The same within JSON text, where an escape must be one of JSON's. */
-export function escapeControlsInJson(json: string): string {
-  return json.replace(CONTROLS, escapeInJson);
-}
-
-function escapeInJson(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-}
 
 /** Sizes as people read them: `1.5 GiB`. */
 export function sizeText(bytes: number): string {
@@ -196,7 +192,7 @@ export async function withProgress<Result>(
     const passedMs = performance.now() - begunMs;
     if (passedMs < HIDDEN_MS) return;
     shown = true;
-    stderr.write(`${CLEARED_LINE}${latest} … ${Math.round(passedMs / 1000)} s`);
+    stderr.write(`${CLEARED_LINE}${oneLine(latest)} … ${Math.round(passedMs / 1000)} s`);
   };
   const timer = setInterval(show, PERIOD_MS);
   try {

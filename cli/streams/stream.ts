@@ -6,9 +6,11 @@ import {
   FlotillaError,
   isUnlimited,
   LIMITS,
+  oneLine,
   parseQuantity,
   quantityHint,
   SIZE_UNITS,
+  stringifyJson,
   type Units,
 } from '../../src/base/index.js';
 import type {
@@ -144,7 +146,7 @@ async function requireConsent(settings: Settings, question: string): Promise<voi
     const answer = await new Promise<string>((resolve) => {
       // Ctrl-C and Ctrl-D close it without an answer.
       terminal.once('close', () => resolve(''));
-      terminal.question(`${question} [y/N] `, resolve);
+      terminal.question(`${oneLine(question)} [y/N] `, resolve);
     });
     if (!/^y(es)?$/i.test(answer.trim())) throw new FlotillaError('CANCELLED', 'nothing was deleted');
   } finally {
@@ -318,7 +320,7 @@ function textOf(info: StreamInfo): string {
     ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],
     ...Object.entries(schemas).map(([glob, schema]): [string, string] => [
       'schema',
-      `${glob} ${JSON.stringify(schema)}`,
+      `${glob} ${stringifyJson(schema)}`,
     ]),
     ...(deadLetters ? ([['dead letters', 'kept']] as [string, string][]) : []),
     ...(writer === null ? [] : ([['writer', writer]] as [string, string][])),

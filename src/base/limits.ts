@@ -101,6 +101,8 @@ export const LIMITS = {
   eventSchemasBytes: 256 * KiB,
   /** Subschemas and constraints of a schema. Compiling them blocks the event loop. */
   schemaKeywords: 1000,
+  /** Levels of objects and arrays in a new schema. Compiling and serializing it are recursive. */
+  schemaNesting: 1000,
   /** Characters of all patterns of a schema, what they repeat written out: to compile them does, too. */
   patternSteps: 3000,
   /** What each pattern remembers of the texts that it was held against. */

@@ -1,4 +1,11 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import {
+  FlotillaError,
+  invalidArgument,
+  isError,
+  isStackOverflow,
+  LIMITS,
+  schemaNestingProblem,
+} from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
 import { encodePayload, invalidPayload, proto } from '../wire/index.js';
 import { checkOptions, checkText } from './arguments.js';
@@ -200,6 +207,7 @@ function schemaText(glob: string, schema: EventSchema | null): string {
   try {
     return Buffer.from(encodePayload(schema, 'application/json')).toString();
   } catch (error) {
-    throw invalidPayload(field, error);
+    const tooDeep = isError(error) && isStackOverflow(error.cause) ? schemaNestingProblem(schema) : undefined;
+    throw tooDeep === undefined ? invalidPayload(field, error) : invalidArgument(`${field}: ${tooDeep}`);
   }
 }

@@ -1,3 +1,5 @@
+import { escapeControls } from '../base/index.js';
+
 /** Warnings can contain caller-chosen names, so their number is limited. */
 const WARNINGS_MAX = 256;
 
@@ -7,5 +9,5 @@ const emitted = new Set<string>();
 export function warnOnce(message: string, key = message): void {
   if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
   emitted.add(key);
-  process.emitWarning(message, { type: 'FlotillaWarning' });
+  process.emitWarning(escapeControls(message), { type: 'FlotillaWarning' });
 }

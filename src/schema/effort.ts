@@ -34,8 +34,3 @@ export class Effort {
     this.depth--;
   }
 }
-
-export function isDeeperThan(levels: number, value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  return levels === 0 || Object.values(value).some((each) => isDeeperThan(levels - 1, each));
-}

@@ -1,6 +1,6 @@
-import { LIMITS, messageOf, type Work } from '../base/index.js';
+import { isDeeperThan, LIMITS, messageOf, schemaNestingProblem, type Work } from '../base/index.js';
 import { checkAssertions, loadingLibraries } from './ajv.js';
-import { isDeeperThan, TooMuchEffort } from './effort.js';
+import { TooMuchEffort } from './effort.js';
 import { SchemaError } from './schema-error.js';
 import { type Subschema, Subschemas } from './subschemas.js';
 import { Validator } from './validator.js';
@@ -32,7 +32,10 @@ export class JsonSchema {
   /** Throws {@link SchemaError}, which names the place. */
   constructor(text: string, origin: Origin = 'new') {
     try {
-      const subschemas = new Subschemas(parsed(text));
+      const document = parsed(text);
+      const tooDeep = origin === 'new' ? schemaNestingProblem(document) : undefined;
+      if (tooDeep !== undefined) throw new SchemaError('', tooDeep);
+      const subschemas = new Subschemas(document);
       if (origin === 'new') for (const each of subschemas.all) checkAssertions(each);
       this.root = subschemas.root;
       this.validator = new Validator(subschemas, origin === 'new' ? LIMITS.patternSteps : Infinity);

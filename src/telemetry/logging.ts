@@ -1,6 +1,7 @@
 import { isatty } from 'node:tty';
 import { styleText } from 'node:util';
 import { type Level, type Logger as PinoLogger, pino, stdSerializers, stdTimeFunctions } from 'pino';
+import { escapeControls, escapeControlsInJson, oneLine } from '../base/index.js';
 import type { Logger } from '../raft-group/index.js';
 import { LogSink } from './log-sink.js';
 
@@ -66,7 +67,7 @@ export function createLogging({ levels, destination, actor, onDrop }: LoggingOpt
       formatters: { level: (label) => ({ level: label }) },
       serializers: { error: stdSerializers.errWithCause, cause: stdSerializers.errWithCause },
     },
-    readable ? { write: (line: string) => sink.write(readableLine(line)) } : sink,
+    { write: (line: string) => sink.write(readable ? readableLine(line) : escapeControlsInJson(line)) },
   );
   const loggers = new Map(LOG_MODULES.map((module) => [module, moduleLogger(root, module, levels)]));
   const own = moduleLogger(root, 'node', levels);
@@ -117,7 +118,11 @@ function readableLine(line: string): string {
   const localTime = new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(11, 23);
   const colouredLevel = styleText(COLOURS[level], level.toUpperCase(), { validateStream: false });
   const rest = JSON.stringify(fields, (key, value: unknown) => (key === 'stack' ? undefined : value));
-  const stack = fields.error?.stack;
-  const words = [`[${localTime}] ${colouredLevel}: ${module}: ${msg}`, ...(rest === '{}' ? [] : [rest])].join(' ');
-  return `${words}${stack === undefined ? '' : `\n${stack}`}\n`;
+  // A stack starts with the error's message, whose lines must not pass for log lines.
+  const stack = fields.error?.stack?.replace(/\n(?! )/g, '\n    ');
+  const words = [
+    `[${localTime}] ${colouredLevel}: ${module}: ${oneLine(String(msg))}`,
+    ...(rest === '{}' ? [] : [escapeControlsInJson(rest)]),
+  ].join(' ');
+  return `${words}${stack === undefined ? '' : `\n${escapeControls(stack)}`}\n`;
 }

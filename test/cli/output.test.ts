@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { tableOf } from '../../cli/cluster/cluster.js';
-import { escapeControls, escapeControlsInJson } from '../../cli/io/output.js';
+import { escapeControls, escapeControlsInJson } from '../../src/base/index.js';
 import type { NodeStatus } from '../../src/client/index.js';
 
 test('what could steer a terminal is escaped; line breaks and tabs stay', () => {

@@ -150,3 +150,30 @@ describe('logging', () => {
     assert.match(rest.join('\n'), /^FlotillaError: a defect\n( +at .*\n)+WARN: node: nothing more to say\n$/);
   });
 });
+
+describe('control characters', () => {
+  const mark = 'mark\u009b31m\u202eRLO\x1b[2J\r\n[00:00:00.000] forged';
+
+  function logged(readable: boolean): string {
+    const path = join(directory, `${++files}.log`);
+    const descriptor = openSync(path, 'w');
+    const destination = { kind: 'descriptor', descriptor, readable } as const;
+    const logging = createLogging({ levels: { default: 'info', modules: {} }, actor: 7, destination });
+    logging.logger('api').warn({ reason: mark, error: new Error(mark) }, mark);
+    closeSync(descriptor);
+    return readFileSync(path, 'utf8');
+  }
+
+  it('are escaped in JSON, which keeps its values', () => {
+    const line = logged(false);
+    assert.doesNotMatch(line.trimEnd(), /[\p{Cc}\u202e]/u);
+    const { msg, reason, error } = JSON.parse(line);
+    assert.deepEqual([msg, reason, error.message], [mark, mark, mark]);
+  });
+
+  it('are escaped in readable text, and cannot forge a line', () => {
+    const text = logged(true).replace(/\S*WARN\S*/, '');
+    assert.doesNotMatch(text, /[^\P{Cc}\n]|\u202e/u);
+    assert.equal(text.match(/^\[/gm)?.length, 1);
+  });
+});

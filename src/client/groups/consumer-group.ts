@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { escapeControls, invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
 import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
@@ -212,7 +212,7 @@ function warnOnce(group: string): (error: unknown) => void {
     const message = `a consumer in group ${group} failed to handle an event, which will be redelivered`;
     process.emitWarning(message, {
       type: 'FlotillaWarning',
-      detail: `${detail}\nSet onFailure to be notified of every failure.`,
+      detail: escapeControls(`${detail}\nSet onFailure to be notified of every failure.`),
     });
   };
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { askInTurn } from '../connection/ask-in-turn.js';
 import { type ClientContext, clientClosed } from '../connection/attempts.js';
@@ -108,7 +108,11 @@ export class Instance<Out, Transaction> {
     if (!isOutage && !(error instanceof CallbackFailure)) throw error;
     const cause = error instanceof CallbackFailure ? error.cause : error;
     if (onError !== undefined) await onError(cause);
-    else process.emitWarning(`projection "${name}" failed and will retry: ${messageOf(cause)}`, 'FlotillaWarning');
+    else
+      process.emitWarning(
+        `projection "${name}" failed and will retry: ${oneLine(messageOf(cause))}`,
+        'FlotillaWarning',
+      );
   }
 
   /** A stop does not cancel the call, because it might leave a lease that nobody releases. */

@@ -53,17 +53,22 @@ export function checkValue<S extends Schema>(schema: S, value: unknown, field: s
   return check(schema, value, field) as ValueOf<S>;
 }
 
-/** Returns the value with its fixed words in their defined case. Arrays and objects are updated in place. */
+/**
+ * Returns the value with its fixed words in their defined case. Arrays and objects are updated in place. It recurses no
+ * deeper than the schema does, however deeply the value is nested.
+ */
 function check(schema: Schema, value: unknown, field: string): unknown {
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
     throw invalidArgument(`${field}: must be ${types.map((type) => NOUNS[type]).join(' or ')}`);
   const word = findWord(schema.enum ?? [], value);
-  if (schema.enum !== undefined && word === undefined)
-    throw invalidArgument(`${field}: ${excerpt(String(value))} is not one of ${schema.enum.join(', ')}`);
+  if (schema.enum !== undefined && word === undefined) {
+    const shown = typeof value === 'object' && value !== null ? 'the value' : excerpt(String(value));
+    throw invalidArgument(`${field}: ${shown} is not one of ${schema.enum.join(', ')}`);
+  }
   if (typeof value === 'number') checkRange(schema, value, field);
-  else if (Array.isArray(value))
-    for (const [at, item] of value.entries()) value[at] = check(schema.items ?? {}, item, `${field}[${at}]`);
+  else if (Array.isArray(value) && schema.items !== undefined)
+    for (const [at, item] of value.entries()) value[at] = check(schema.items, item, `${field}[${at}]`);
   else if (isObject(value)) checkKeys(schema, value, field);
   return word ?? value;
 }

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Caller, ErrorCode } from '../../base/index.js';
+import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { type Parameters, parseQuery, type QueryOf, type Schema } from '../openapi/schema.js';
 import type { RequestBody } from '../server/request-body.js';
@@ -106,7 +106,7 @@ export function apiRoute<const P extends Parameters = Record<never, never>>(
 }
 
 export function json(status: number, value: unknown, contentType = JSON_TYPE): Answer {
-  return { status, contentType, body: `${JSON.stringify(value)}\n` };
+  return { status, contentType, body: `${stringifyJson(value)}\n` };
 }
 
 /** Writes an object with one list that may be long, and behind it what is known only then. */

@@ -1,5 +1,5 @@
-import { LIMITS, type PageRequest, pageOf } from '../../base/index.js';
-import { formatEventId } from '../../event/index.js';
+import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
+import { excerpt, formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import type { NamespaceSummary, Service, StreamInfo } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
@@ -195,7 +195,7 @@ function changesOf({ schemas, deadLetters, writer, ...bounds }: ValueOf<typeof C
     return { changes, validation: undefined };
   const texts = Object.entries(schemas ?? {}).map(([glob, schema]) => ({
     glob,
-    schema: schema === null ? '' : JSON.stringify(schema),
+    schema: schemaText(glob, schema),
   }));
   const validation = {
     schemas: texts,
@@ -203,6 +203,12 @@ function changesOf({ schemas, deadLetters, writer, ...bounds }: ValueOf<typeof C
     ...(writer !== undefined && { writer: writer ?? '' }),
   };
   return { changes, validation };
+}
+
+function schemaText(glob: string, schema: unknown): string {
+  const tooDeep = schemaNestingProblem(schema);
+  if (tooDeep !== undefined) throw invalidArgument(`schemas[${excerpt(glob)}]: ${tooDeep}`);
+  return schema === null ? '' : JSON.stringify(schema);
 }
 
 function infoToJson({

@@ -31,7 +31,9 @@ function settingsOfYaml(path: string, text: string): SourceReading {
   const at = (offset: number | undefined): string =>
     offset === undefined ? path : `${path}, line ${lines.linePos(offset).line}`;
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
-  const problems = [...document.errors, ...document.warnings].map(({ message, pos }) => `${at(pos[0])}: ${message}`);
+  const problems = [...document.errors, ...document.warnings].map(
+    ({ code, message, pos }) => `${at(pos[0])}: ${code === 'RESOURCE_EXHAUSTION' ? 'is nested too deeply' : message}`,
+  );
   if (problems.length > 0 && text.includes('\u00a0'))
     problems.unshift(`${at(text.indexOf('\u00a0'))}: contains a no-break space, which YAML does not treat as a space`);
   const settings = new Map<OptionName, Written>();

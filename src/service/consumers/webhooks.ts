@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkRange, FlotillaError, hasControls, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
 import { VERSION_4 } from '../../machine/index.js';
 import {
@@ -256,6 +256,9 @@ function targetOf(before: Target, settings: WebhookSettings): Target {
   const { maxRedirects = before.maxRedirects, onUndeliverable = before.onUndeliverable } = settings;
   const { maxPerMinute = before.maxPerMinute } = settings;
   checkUrl(url);
+  // A URL that an earlier release stored must not block changes to other settings.
+  if (url !== before.url && hasControls(url))
+    throw invalidArgument('url: must not contain control characters; remove or percent-encode them');
   checkOneOf('format', format, WEBHOOK_FORMATS);
   checkOneOf('on_undeliverable', onUndeliverable, UNDELIVERABLE);
   checkRange('timeout_ms', timeoutMs, 1, LIMITS.webhookTimeoutMsMax);

@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import { type FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import { type FlotillaError, invalidArgument, isStackOverflow, messageOf } from '../../base/index.js';
 import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.js';
 
 /** How values become bytes, and bytes values. Both throw anything where there is no such form. */
@@ -79,7 +79,8 @@ export function encodePayload(value: unknown, contentType: string): Uint8Array {
   try {
     return codecOf(contentType).encode(value);
   } catch (error) {
-    throw new TypeError(`it can't be written as ${contentType}: ${messageOf(error)}`, { cause: error });
+    const why = isStackOverflow(error) ? 'it is nested too deeply' : messageOf(error);
+    throw new TypeError(`it can't be written as ${contentType}: ${why}`, { cause: error });
   }
 }
 
