@@ -55,6 +55,7 @@ export const LONG = [
   'test/cluster/produce/producers.test.ts',
   'test/cluster/operations/lost-majority.test.ts',
   'test/cluster/operations/recover.test.ts',
+  'test/cluster/membership/removed-node.test.ts',
   'test/cluster/membership/replaced-member.test.ts',
   'test/cluster/operations/restore-into.test.ts',
   'test/cluster/streams/retention.test.ts',

@@ -162,7 +162,7 @@ export class ProduceSession {
     };
     const producer = await PassedOnProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
     this.passedOn.set(stream.group, producer);
-    void producer.ended().then((reason) => this.endWith(reason));
+    producer.ended().then(this.endWith, this.endWith);
     return producer;
   }
 
@@ -236,7 +236,8 @@ export class ProduceSession {
     this.stream = stream;
     this.announcing.abort();
     this.announcing = new AbortController();
-    void this.announceLeaders(stream, this.announcing.signal);
+    // It rejects with NOT_READY once this node is removed from the cluster.
+    this.announceLeaders(stream, this.announcing.signal).catch(this.endWith);
   }
 
   private async announceLeaders(stream: Stream, signal: AbortSignal): Promise<void> {
