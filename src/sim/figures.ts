@@ -67,6 +67,9 @@ function noCorruption() {
     damages: 0,
     /** Damage that a start has refused to go on with. */
     damagesRefused: 0,
+    /** Files and directories that were replaced by a copy from before the last start, and the journals among them. */
+    staleFiles: 0,
+    staleJournals: 0,
     /** Replicas that were quarantined, and replacements that became voters. */
     quarantines: 0,
     rejoins: 0,

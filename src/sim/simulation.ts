@@ -7,6 +7,7 @@ import { Disasters } from './faults/disasters.js';
 import { Outsiders } from './faults/outsiders.js';
 import { ReplicaLosses } from './faults/replica-losses.js';
 import { SlowDisks } from './faults/slow-disks.js';
+import { StaleFiles } from './faults/stale-files.js';
 import { noFigures } from './figures.js';
 import { Cluster, SETTINGS } from './runtime/cluster.js';
 import type { PlantedBug } from './runtime/cluster-options.js';
@@ -31,6 +32,7 @@ const GROUPS = 0x67726f75;
 const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
 const SNAPSHOT_SAVES = 0x736e6170;
+const STALE_FILES = 0x7374616c;
 
 /** So many events are given to the event loop at once; promises settle after each of them. */
 const EVENTS_PER_TURN = 256;
@@ -60,6 +62,9 @@ export class Simulation {
     const storm = this.random() < 0.25;
     const spares = this.random() < 0.6 ? 2 : 0;
     const founders = this.random() < 0.3 ? 5 : 3;
+    const staleRandom = seededRandom(seed ^ STALE_FILES);
+    const withStaleFiles = (share: number): boolean =>
+      bug === undefined ? staleRandom() < share : bug.concernsStaleFiles === true;
     this.cluster = new Cluster({
       seed,
       random: this.random,
@@ -69,6 +74,7 @@ export class Simulation {
       cacheBytes: Math.floor(512 * 2 ** (10 * this.random())),
       quiescence: this.quiescence,
       sparseHeartbeats: seed % 4 === 3,
+      usesJournal: withStaleFiles(0.5),
       figures: this.figures,
       bug,
     });
@@ -90,6 +96,7 @@ export class Simulation {
     if (!faults.damages && (bug === undefined || bug.concernsQuarantine === true))
       this.losses = new ReplicaLosses(cluster, operators, seededRandom(seed ^ LOSSES));
     this.losses?.begin();
+    if (withStaleFiles(0.5)) new StaleFiles(cluster, operators, this.clients, staleRandom).begin();
     this.globTails = new GlobTails(cluster, seededRandom(seed ^ GLOB_TAILS));
     this.globTails.begin();
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();

@@ -8,6 +8,8 @@ export {
   openNodeDirectory,
   openPrivateDirectory,
   setAsideFolders,
+  startedAgain,
+  withStamps,
 } from './directory/index.js';
 export {
   type Ballast,

@@ -19,6 +19,8 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   lostWrites: 0.2,
   failStops: 0.3,
   damagesRefused: 0.1,
+  staleFiles: 0.3,
+  staleJournals: 0.05,
   replacements: 0.2,
   quarantines: 0.3,
   rejoins: 0.3,

@@ -18,6 +18,7 @@ import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.js';
 import { PLANTED_QUARANTINE_BUGS } from './planted-quarantine-bugs.js';
 import { PLANTED_READ_BUGS } from './planted-read-bugs.js';
 import { PLANTED_SNAPSHOT_BUGS } from './planted-snapshot-bugs.js';
+import { PLANTED_STALE_FILE_BUGS } from './planted-stale-file-bugs.js';
 
 /** Turns every settings change into an age limit. Other limits would delete the events first, and hide a clock bug. */
 function retainByAgeOnly(stream: Stream): void {
@@ -215,6 +216,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_PRODUCER_BUGS,
   ...PLANTED_READ_BUGS,
   ...PLANTED_QUARANTINE_BUGS,
+  ...PLANTED_STALE_FILE_BUGS,
   /** Ids that everybody may know are taken for a proof. */
   'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
   /** One clock decides what is too old, and nobody asks the others. */

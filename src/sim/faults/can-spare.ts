@@ -2,6 +2,15 @@ import type { ActorId } from '../../base/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { ObservedGroup } from '../checks/observed-group.js';
 import type { Cluster } from '../runtime/cluster.js';
+import type { SimulatedHost } from '../runtime/simulated-host.js';
+
+/** The hosts whose whole disk the cluster could lose now. There are none while a node is down. */
+export function spareableHosts(cluster: Cluster, staying: ActorId[]): SimulatedHost[] {
+  const hosts = [...cluster.hosts.values()];
+  if (hosts.some(({ stream }) => stream === undefined)) return [];
+  const groups = [cluster.streamGroup, cluster.clusterGroup];
+  return hosts.filter(({ actor }) => groups.every((group) => canSpare(cluster, group, actor, staying)));
+}
 
 /** Whether the other replicas are a quorum without `actor` in every configuration that may be in effect. */
 export function canSpare(cluster: Cluster, observed: ObservedGroup, actor: ActorId, staying: ActorId[]): boolean {

@@ -12,7 +12,7 @@ const SECTOR_BYTES = 4096;
  */
 export function damage(disk: SimulatedDisk, random: Random): string | undefined {
   const found = inodesBelow(disk.root, '');
-  writeBackMarkers(found);
+  writeBackMarkers(disk);
   const [path, inode, parent] = found[Math.floor(random() * found.length)] ?? [];
   if (path === undefined || inode === undefined || parent === undefined) return undefined;
   const what = inode instanceof SimulatedFile ? damageFile(inode, parent, path, random) : damageDatabase(inode, random);
@@ -23,8 +23,9 @@ export function damage(disk: SimulatedDisk, random: Random): string | undefined 
  * A node can't notice the loss of records where a power cut also takes back the marker that tells of them. That is a
  * stated limit (docs/internals/write-ordering.md), so no run has both.
  */
-function writeBackMarkers(found: readonly Found[]): void {
-  for (const [path, inode] of found) if (inode instanceof SimulatedFile && path.endsWith('/marker')) inode.sync();
+export function writeBackMarkers(disk: SimulatedDisk): void {
+  for (const [path, inode] of inodesBelow(disk.root, ''))
+    if (inode instanceof SimulatedFile && path.endsWith('marker')) inode.sync();
 }
 
 function damageFile(file: SimulatedFile, parent: SimulatedDirectory, path: string, random: Random): string {

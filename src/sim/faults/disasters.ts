@@ -3,7 +3,7 @@ import type { Cluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Clients } from '../workloads/clients.js';
 import type { Operators } from '../workloads/operators.js';
-import { canSpare } from './can-spare.js';
+import { spareableHosts } from './can-spare.js';
 import { damage } from './damage.js';
 
 /** What strikes, and how often compared with the others. */
@@ -169,14 +169,8 @@ export class Disasters {
   private damageDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
     const { cluster } = this;
     if (cluster.calm || this.options.operators.broken !== undefined) return;
-    const [groups, { staying }] = [[cluster.streamGroup, cluster.clusterGroup], this.options.operators];
-    const areAllUp = [...cluster.hosts.values()].every(({ stream }) => stream !== undefined);
-    const host = [drawn, ...cluster.hosts.values()].find(
-      (each) =>
-        areAllUp &&
-        cluster.hosts.has(each.actor) &&
-        groups.every((group) => canSpare(cluster, group, each.actor, staying)),
-    );
+    const spareable = spareableHosts(cluster, this.options.operators.staying);
+    const host = spareable.includes(drawn) ? drawn : spareable[0];
     if (host === undefined) {
       if (tries > 1) cluster.after(DAMAGE_RETRY_MS, () => this.damageDisk(drawn, tries - 1));
       return;

@@ -53,7 +53,7 @@ export class ReplicaLosses {
     const { cluster, random } = this;
     this.begin();
     for (const [group, host] of this.healing) this.checkHealed(group, host);
-    if (cluster.calm) return;
+    if (cluster.calm || this.operators.broken !== undefined) return;
     const group = random() < 0.6 ? DEFAULT_GROUP : CLUSTER_GROUP;
     const host = this.victimIn(group);
     if (host === undefined || !host.hasGroups) return;

@@ -1,6 +1,6 @@
 import type { Random } from '../../base/index.js';
 import type { PersistRequest } from '../../raft-group/index.js';
-import type { LevelStorage } from '../../storage/index.js';
+import type { LevelStorage, StorageOptions } from '../../storage/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Figures } from '../figures.js';
 import type { Packet } from './process.js';
@@ -14,6 +14,10 @@ export interface PlantedBug {
   readonly concernsClients?: true;
   /** It shows only if replicas are quarantined. */
   readonly concernsQuarantine?: true;
+  /** It shows only with stale files. Every seed then has them, and uses the journal. */
+  readonly concernsStaleFiles?: true;
+  /** A node is about to open its storage. */
+  readonly opening?: (options: StorageOptions) => Promise<StorageOptions>;
   /** A stream was made; it has not begun. */
   readonly started?: (stream: Stream, storage: LevelStorage) => void;
   readonly beforeStep?: (stream: Stream, packet: Packet) => void;
@@ -35,6 +39,8 @@ export interface ClusterOptions {
   readonly quiescence: boolean;
   /** Whether heartbeats are sparse however few groups are awake. */
   readonly sparseHeartbeats?: boolean;
+  /** Whether all small appends go through the journal. Two Raft groups would not use it otherwise. */
+  readonly usesJournal?: boolean;
   readonly figures: Figures;
   readonly bug: PlantedBug | undefined;
 }

@@ -245,11 +245,13 @@ export class Cluster {
 
   /** Never rejects: a failure is the process's. */
   private async begin(host: SimulatedHost, process: Process): Promise<void> {
-    const { segmentBytes, bug } = this.options;
+    const { segmentBytes, usesJournal, bug } = this.options;
     try {
       const storage = await host.openStorage({
         clock: process.clock,
         segmentBytes,
+        sharingGroups: usesJournal ? 1 : undefined,
+        opening: bug?.opening,
         membership: this.founders.voters.includes(host.actor) ? this.founders : NO_MEMBERS,
         onFailure: (error) => process.fail(error),
         quarantine: this.quarantinePolicyOf(host),
@@ -365,6 +367,9 @@ export class Cluster {
   }
 
   describe(): string {
+    const stale = [...this.hosts.values()].flatMap(({ actor, stalePaths }) =>
+      stalePaths.map((path) => `${actor} had a stale ${path}`),
+    );
     return [...this.hosts.values()]
       .map(({ actor, condition, process }) =>
         process === undefined
@@ -373,6 +378,7 @@ export class Cluster {
               .map((replica) => replica.describe())
               .join(' and ')}`,
       )
+      .concat(stale)
       .join(', ');
   }
 }

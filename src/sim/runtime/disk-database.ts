@@ -40,6 +40,23 @@ export class SimulatedDatabase {
     return new Map(this.tables);
   }
 
+  /** A durable copy. Values and batches are immutable, so it shares them. */
+  copy(): SimulatedDatabase {
+    const copy = new SimulatedDatabase();
+    copy.hasCurrent = this.hasCurrent;
+    for (const [index, bytes] of this.tables) copy.tables.set(index, bytes);
+    copy.log = [...this.log];
+    copy.sync();
+    return copy;
+  }
+
+  /** Whether both would return the same records. */
+  equals(other: unknown): boolean {
+    if (!(other instanceof SimulatedDatabase) || other.hasCurrent !== this.hasCurrent) return false;
+    const [mine, theirs] = [this.copy().open(), other.copy().open()];
+    return mine.size === theirs.size && [...mine].every(([index, bytes]) => theirs.get(index) === bytes);
+  }
+
   /** A power cut: the log is appended to, so a suffix of what was not synced is lost, and a torn batch is left out. */
   loseUnsynced(random: Random): boolean {
     const unsynced = this.log.length - this.syncedBatches;

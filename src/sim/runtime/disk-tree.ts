@@ -58,6 +58,17 @@ export class SimulatedFile {
     return !before.equals(this.content);
   }
 
+  /** A durable copy of the current content. */
+  copy(): SimulatedFile {
+    const copy = new SimulatedFile(this.content);
+    copy.sync();
+    return copy;
+  }
+
+  equals(other: Inode | undefined): boolean {
+    return other?.kind === 'file' && other.content.equals(this.content);
+  }
+
   /** Something else is on the platter than what was written. */
   damage(content: Buffer): void {
     this.content = content;
@@ -122,6 +133,19 @@ export class SimulatedDirectory {
       if (inode.loseUnsynced(random)) lost = true;
     }
     return lost;
+  }
+
+  /** A durable copy of the whole tree. */
+  copy(): SimulatedDirectory {
+    const copy = new SimulatedDirectory();
+    for (const [name, inode] of this.entries) copy.make(name, inode.copy());
+    copy.sync();
+    return copy;
+  }
+
+  equals(other: Inode | undefined): boolean {
+    if (other?.kind !== 'directory' || other.entries.size !== this.entries.size) return false;
+    return [...this.entries].every(([name, inode]) => inode.equals(other.entries.get(name)));
   }
 
   private change(change: NameChange): void {

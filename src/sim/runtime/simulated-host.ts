@@ -3,10 +3,18 @@ import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.js';
 import { CLUSTER_KIND } from '../../machine/cluster/index.js';
 import { STREAM_KIND } from '../../machine/stream/index.js';
 import type { Clock, StoredMachine } from '../../raft-group/index.js';
-import { type LevelStorage, type NodeIdentity, openStorage, type QuarantinePolicy } from '../../storage/index.js';
+import {
+  type LevelStorage,
+  type NodeIdentity,
+  openStorage,
+  type QuarantinePolicy,
+  startedAgain,
+  withStamps,
+} from '../../storage/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { type LogRecord, type Membership, SPOKEN_VERSIONS } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
+import type { PlantedBug } from './cluster-options.js';
 import { SimulatedDisk } from './disk.js';
 import { SimulatedDatabase } from './disk-database.js';
 import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
@@ -34,6 +42,8 @@ export class SimulatedHost extends Host {
   /** How fast its clock goes. */
   readonly clockRate: number;
   condition: Condition = 'whole';
+  /** The paths that were replaced by stale copies, for the report of a violation. */
+  readonly stalePaths: string[] = [];
   /** The storage of its latest process. */
   storage: LevelStorage | undefined;
   private readonly folder: { readonly path: string; readonly groupsPath: string; identity: NodeIdentity };
@@ -48,12 +58,17 @@ export class SimulatedHost extends Host {
     this.disk.root.make('node', node);
     this.disk.root.sync();
     const { actor, instance } = member;
-    const identity: NodeIdentity = { actor, instance, secret: '', bootCounter: 1, boots: [] };
+    const identity: NodeIdentity = { actor, instance, secret: '', bootCounter: 0, boots: [] };
     this.folder = { path: PATH, groupsPath: `${PATH}/groups`, identity };
   }
 
   get hasGroups(): boolean {
     return this.folder.identity.clusterId !== undefined;
+  }
+
+  /** The number of starts, and the last one that opened the storage. */
+  get boots(): Pick<NodeIdentity, 'bootCounter' | 'stampedBoot'> {
+    return this.folder.identity;
   }
 
   pathOf(group: GroupId): string {
@@ -64,19 +79,23 @@ export class SimulatedHost extends Host {
   async openStorage(options: {
     readonly clock: Clock;
     readonly segmentBytes: number;
+    readonly sharingGroups: number | undefined;
+    readonly opening: PlantedBug['opening'];
     readonly membership: Membership;
     readonly quarantine: QuarantinePolicy;
     readonly onFailure: (error: unknown) => void;
   }): Promise<LevelStorage> {
     const { folder, disk } = this;
-    const storage = await openStorage({ ...options, directory: folder, disk, machines: MACHINES });
+    folder.identity = startedAgain(folder.identity);
+    const storageOptions = { ...options, directory: folder, disk, machines: MACHINES };
+    const storage = await openStorage((await options.opening?.(storageOptions)) ?? storageOptions);
     this.storage = storage;
     const membership = this.hasGroups ? NO_MEMBERS : options.membership;
     for (const [group, { name: machine }] of GROUPS) {
       if (this.hasGroups && storage.groups().includes(group)) continue;
       await storage.createGroup({ group, machine, incarnation: INCARNATION, membership });
     }
-    folder.identity = { ...folder.identity, clusterId: CLUSTER_ID };
+    folder.identity = withStamps({ ...folder.identity, clusterId: CLUSTER_ID });
     return storage;
   }
 
@@ -95,8 +114,10 @@ export class SimulatedHost extends Host {
     const database = childOf(open, 'db');
     const header = childOf(open, 'header');
     if (!(database instanceof SimulatedDatabase) || !(header instanceof SimulatedFile)) return;
+    // Records replayed from the journal are still in the write-ahead log.
+    const values = database.copy().open();
     for (let index = firstIndexOf(header); index <= records.length; index++) {
-      const bytes = database.tables.get(index);
+      const bytes = values.get(index);
       const record = records[index - 1];
       if (bytes !== undefined && record !== undefined && Buffer.compare(bytes, record.bytes) === 0) continue;
       throw new Violation(
