@@ -7,11 +7,15 @@
  *            or omit one.
  * one        Corrupt a single-node cluster. It must serve correct data or fail with an error that names the corruption.
  *
+ * The "stale" cases restore a file from before the node's last start, when it lacks acknowledged events.
+ *
  * `--only` selects cases by regular expression. If a case fails, keeps its data and exits with code 1.
  */
 import { parseArgs } from 'node:util';
 import { DAMAGE_CASES } from './damage/cases.js';
 import { damageTheOnlyOne } from './damage/one-node.js';
+import { STALE_CASES } from './damage/stale-cases.js';
+import { restoreStaleFiles } from './damage/stale-files.js';
 import { Table } from './damage/table.js';
 import { damageOneOfThree } from './damage/three-nodes.js';
 
@@ -27,9 +31,8 @@ if (run === undefined) {
 }
 const pattern = new RegExp(values.only);
 const table = new Table();
-await run(
-  DAMAGE_CASES.filter(({ name }) => pattern.test(name)),
-  table,
-);
+const isSelected = ({ name }: { name: string }): boolean => pattern.test(name);
+await run(DAMAGE_CASES.filter(isSelected), table);
+await restoreStaleFiles(shape === 'one' ? 1 : 3, STALE_CASES.filter(isSelected), table);
 table.print(shape === 'one' ? 'corruption in a single-node cluster' : 'corruption on one of three nodes');
 process.exit(table.failed ? 1 : 0);

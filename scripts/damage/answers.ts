@@ -45,8 +45,10 @@ export interface Verdict {
 export class Questions {
   private readonly address: string;
   private readonly consistency: proto.Consistency;
+  private readonly stream: string;
 
-  constructor(address: string, consistency: proto.Consistency) {
+  constructor(address: string, consistency: proto.Consistency, stream = '') {
+    this.stream = stream;
     this.address = address;
     this.consistency = consistency;
   }
@@ -55,9 +57,10 @@ export class Questions {
   async forwards(known: readonly KnownEvent[], { orRefused = false } = {}): Promise<FlotillaError | undefined> {
     const { items, failure } = await this.read({});
     // While a node starts it may refuse for many reasons.
-    if (orRefused && failure !== undefined)
-      return this.compare('forwards', known.slice(0, items.length), { items, failure: undefined });
-    return this.compare('forwards', known, { items, failure });
+    const what = `${this.stream} forwards`.trim();
+    if (!orRefused || failure === undefined) return this.compare(what, known, { items, failure });
+    this.compare(what, known.slice(0, items.length), { items, failure: undefined });
+    return failure;
   }
 
   /** The last of the known events, from the first of these on. */
@@ -107,7 +110,7 @@ export class Questions {
         try {
           const { event: found } = await client.unary(
             'get',
-            { stream: '', id: event.id, incarnation: '' },
+            { stream: this.stream, id: event.id, incarnation: '' },
             { timeoutMs: CALL_TIMEOUT_MS },
           );
           this.compare(`event ${event.id}`, [event], {
@@ -129,7 +132,7 @@ export class Questions {
     const client = new RpcClient(proto.EventServiceDefinition, this.address);
     const items: KnownEvent[] = [];
     try {
-      const asked = readRequest({ consistency: this.consistency, ...request });
+      const asked = readRequest({ stream: this.stream, consistency: this.consistency, ...request });
       for await (const { content } of client.serverStream('read', asked, { timeoutMs: CALL_TIMEOUT_MS }))
         if (content?.$case === 'events') items.push(...content.value.events.map(knownOf));
       return { items, failure: undefined };
@@ -146,7 +149,7 @@ export class Questions {
     const lines: string[] = [];
     const what = `namespaces matching ${glob || 'everything'}`;
     try {
-      const asked = { stream: '', glob, after: '', limit: 0 };
+      const asked = { stream: this.stream, glob, after: '', limit: 0 };
       for await (const { namespaces } of client.serverStream('listNamespaces', asked, { timeoutMs: CALL_TIMEOUT_MS }))
         lines.push(
           ...namespaces.map(({ namespace, count, firstId, lastId }) => `${namespace} ${count} ${firstId} ${lastId}`),

@@ -22,7 +22,7 @@ export interface DamageCase {
  * Kinds of files, by the folder of the stopped node that they are in. Where there are several, the last by name, which
  * is the latest, is taken.
  */
-const KINDS: Readonly<Record<string, readonly [Place, RegExp]>> = {
+export const KINDS: Readonly<Record<string, readonly [Place, RegExp]>> = {
   identity: ['', /^identity$/],
   'known-members': ['', /^known-members$/],
   ballast: ['', /^ballast$/],
@@ -122,7 +122,7 @@ function flip(content: Buffer, at: number): void {
 }
 
 /** Parts of the folder that go, or are replaced by an older copy. */
-const FOLDERS: Readonly<Record<string, readonly [Place, string]>> = {
+export const FOLDERS: Readonly<Record<string, readonly [Place, string]>> = {
   lock: ['', 'lock'],
   'sealed db': ['groups/1/segments/SEALED', 'db'],
   'sealed segment': ['groups/1/segments/SEALED', ''],
@@ -198,7 +198,7 @@ function where(folder: string, older: string, place: Place, what: string): strin
   return folderAt(folder, place);
 }
 
-function latest(path: string, pattern: RegExp): string | undefined {
+export function latest(path: string, pattern: RegExp): string | undefined {
   if (!existsSync(path)) return undefined;
   return readdirSync(path)
     .filter((name) => pattern.test(name))
@@ -206,7 +206,7 @@ function latest(path: string, pattern: RegExp): string | undefined {
     .at(-1);
 }
 
-function changing(folder: string, damage: () => void): Applied {
+export function changing(folder: string, damage: () => void): Applied {
   const before = fingerprint(folder);
   damage();
   return fingerprint(folder) === before ? 'unchanged' : 'damaged';

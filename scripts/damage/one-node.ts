@@ -34,6 +34,7 @@ interface Samples {
  * exactly what was acknowledged; and so do the tools that look into the folder.
  */
 export async function damageTheOnlyOne(cases: readonly DamageCase[], table: Table): Promise<void> {
+  if (cases.length === 0) return;
   const cluster = await Cluster.plan({ nodes: 1, args: ARGS });
   try {
     const samples = await makeSamples(cluster);

@@ -13,7 +13,7 @@ import { instanceOf, segmentNamed, segmentsOf } from './node-folder.js';
 import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
 import type { Outcome, Table } from './table.js';
 
-const ARGS = [
+export const ARGS = [
   '--election-timeout',
   '500ms',
   '--heartbeat-interval',
@@ -49,6 +49,21 @@ export async function damageOneOfThree(cases: readonly DamageCase[], table: Tabl
     }
   }
   await round?.end();
+}
+
+/** How a node dealt with corruption, according to its log. */
+export function outcomeIn(log: string): Outcome {
+  if (log.includes('rejoining the cluster')) return 'resynced from peers';
+  if (log.includes('was quarantined')) return 'replaced the replica';
+  return log.includes('was rebuilt') ? 'rebuilt a segment' : 'started normally';
+}
+
+export async function caughtUp(cluster: Cluster): Promise<void> {
+  await until('all nodes have caught up', async () => {
+    const rows = await Promise.all(cluster.nodes.map((node) => node.status()));
+    const ends = new Set(rows.flatMap((row) => [row?.commitIndex, row?.lastIndex]));
+    return ends.size === 1 && !ends.has(undefined);
+  });
 }
 
 class Round {
@@ -96,10 +111,7 @@ class Round {
     node.start();
     await this.requireWhole(node);
     if (applied !== 'damaged') return 'skipped';
-    const log = readFileSync(node.logPath, 'utf8').slice(logBegin);
-    if (log.includes('rejoining the cluster')) return 'resynced from peers';
-    if (log.includes('was quarantined')) return 'replaced the replica';
-    return log.includes('was rebuilt') ? 'rebuilt a segment' : 'started normally';
+    return outcomeIn(readFileSync(node.logPath, 'utf8').slice(logBegin));
   }
 
   /** Ends with whatever is left sound. */
@@ -134,16 +146,16 @@ class Round {
     }
     if (one.needsTables) {
       await this.produced.produce(EVENTS_BETWEEN);
-      await this.caughtUp();
+      await caughtUp(this.cluster);
       await this.restart(node, () => undefined);
       await this.produced.produce(EVENTS_BETWEEN);
     }
-    await this.caughtUp();
+    await caughtUp(this.cluster);
     const { needsSegment } = one;
     for (let attempt = 0; needsSegment !== undefined && segmentNamed(folder, needsSegment) === undefined; attempt++) {
       assert.ok(attempt < 40, `no segment reached state ${needsSegment}`);
       await this.produced.produce(EVENTS_BETWEEN);
-      await this.caughtUp();
+      await caughtUp(this.cluster);
     }
   }
 
@@ -173,7 +185,7 @@ class Round {
     }
     const wrong = await watched;
     if (wrong !== undefined) throw wrong;
-    await this.caughtUp();
+    await caughtUp(this.cluster);
     await this.requireRightAnswers(node, [node]);
     await until(
       `node ${node.actor} becomes leader`,
@@ -185,7 +197,7 @@ class Round {
       { state: () => this.cluster.logs() },
     );
     await this.produced.produce(EVENTS_BETWEEN);
-    await this.caughtUp();
+    await caughtUp(this.cluster);
     await this.requireRightAnswers(node, this.cluster.nodes);
   }
 
@@ -204,14 +216,6 @@ class Round {
       await questions.forwards(known, { orRefused: true });
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
-  }
-
-  private async caughtUp(): Promise<void> {
-    await until('all nodes have caught up', async () => {
-      const rows = await Promise.all(this.cluster.nodes.map((node) => node.status()));
-      const ends = new Set(rows.flatMap((row) => [row?.commitIndex, row?.lastIndex]));
-      return ends.size === 1 && !ends.has(undefined);
-    });
   }
 
   private async requireRightAnswers(damaged: ClusterNode, asked: readonly ClusterNode[]): Promise<void> {
