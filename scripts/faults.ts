@@ -2,8 +2,8 @@
  * Usage: npm run faults -- KIND [NODES] [ROUNDS], after `npm run setup`
  *
  * mixed      Run producers, conditional appends, consumer groups and tails on a secured cluster under kills, pauses,
- *            partitions, bit flips on all nodes and a low descriptor limit. Options: [--duration 2m] [--seed N]
- *            [--streams 200]
+ *            partitions, bit flips on all nodes, stale files and a low descriptor limit. Options: [--duration 2m]
+ *            [--seed N] [--streams 200] [--faults KIND...]
  * kill       Send SIGKILL to a node at a random time under load, then run `flotilla verify` on its data. Repeats ROUNDS
  *            times (default 200).
  * disk       Fill a small tmpfs under load and free it, ROUNDS times (default 10). Rounds alternate between no restart
@@ -95,7 +95,9 @@ const ROUNDS: Readonly<Record<string, number>> = {
 const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
   process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
-  process.stderr.write('       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200]\n');
+  process.stderr.write(
+    '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...]\n',
+  );
   process.exit(2);
 }
 const shape: Shape = shapeName;

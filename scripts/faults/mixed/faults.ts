@@ -1,22 +1,14 @@
-import assert from 'node:assert/strict';
 import { closeSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Random } from '../../../src/base/index.js';
-import type { Cluster } from '../../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
+import { pick, type Scene } from './scene.js';
+import { restoreStaleFile } from './stale-file.js';
 import { BUSY_STREAMS } from './workload.js';
 
 export const OPEN_FILES = 1024;
 const FEW_OPEN_FILES = 512;
-
-export interface Scene {
-  readonly cluster: Cluster;
-  readonly victim: ClusterNode;
-  readonly random: Random;
-  readonly streams: number;
-}
 
 /** Each fault ends with all nodes running, and returns details for the report. */
 export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>> = {
@@ -33,6 +25,7 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>>
     await sleep(2000);
     return { flipped };
   },
+  'stale-file': restoreStaleFile,
   async pause({ victim, random }) {
     victim.pause();
     await sleep(500 + random() * 5000);
@@ -61,10 +54,6 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>>
     return { actor: victim.actor, openFiles: FEW_OPEN_FILES, connections: sockets.length };
   },
 };
-
-export function pick<Item>(random: Random, items: readonly Item[]): Item {
-  return items[Math.floor(random() * items.length)] ?? assert.fail('cannot pick from an empty list');
-}
 
 async function restart<Result>(nodes: readonly ClusterNode[], meanwhile: () => Promise<Result>): Promise<Result> {
   await Promise.all(nodes.map((node) => node.kill('SIGKILL')));

@@ -4,17 +4,18 @@ import { cpSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
 import { Cluster } from '../../../test/support/processes/cluster.js';
-import { until } from '../../../test/support/until.js';
-import { FAULTS, OPEN_FILES, pick } from './faults.js';
-import { BUSY_STREAMS, SETTLE_MS, Workload } from './workload.js';
+import { FAULTS, OPEN_FILES } from './faults.js';
+import { pick } from './scene.js';
+import { BUSY_STREAMS, Workload } from './workload.js';
 
 interface MixedOptions {
   readonly duration: number;
   readonly seed: number;
   readonly streams: number;
+  readonly faults: readonly string[];
 }
 
 type Print = (row: Record<string, unknown>) => void;
@@ -30,18 +31,15 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
     for (const node of cluster.nodes) node.openFiles = OPEN_FILES;
     await cluster.start();
     const workload = await Workload.start(cluster, options.streams);
-    const faults = await injectFaults(cluster, workload, options, print);
+    const injected = await injectFaults(cluster, workload, options, print);
     await workload.finish();
     // After a restart, the checks read the disks instead of the caches.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     await cluster.start();
-    await until('all replicas have recovered', () => !namesIn('groups').some((name) => name.endsWith('.quarantined')), {
-      timeoutMs: SETTLE_MS,
-    });
     const events = await workload.verify();
     await cluster.ready(cluster.nodes);
     const quarantines = namesIn('').filter((name) => name.startsWith('damaged-')).length;
-    print({ result: 'nothing lost or duplicated', faults, quarantines, events, ...workload.counts });
+    print({ result: 'nothing lost or duplicated', ...injected, quarantines, events, ...workload.counts });
   } catch (error) {
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     const kept = mkdtempSync(join(tmpdir(), 'flotilla-faults-'));
@@ -57,22 +55,24 @@ export async function mixedRun(args: readonly string[], print: Print): Promise<v
 async function injectFaults(
   cluster: Cluster,
   workload: Workload,
-  { seed, duration, streams }: MixedOptions,
+  { seed, duration, streams, faults }: MixedOptions,
   print: Print,
-): Promise<number> {
+): Promise<{ faults: number; staleFiles: number }> {
   const random = seededRandom(seed);
   const startMs = performance.now();
   let left: string[] = [];
   let round = 0;
+  let staleFiles = 0;
   while (performance.now() - startMs < duration) {
     await sleep(1000 + random() * 3000);
     // Also fails if a node has exited.
     await cluster.ready(cluster.nodes);
-    if (left.length === 0) left = Object.keys(FAULTS);
+    if (left.length === 0) left = [...faults];
     const fault = pick(random, left);
     left = left.filter((each) => each !== fault);
     const inject = FAULTS[fault] ?? assert.fail();
-    const details = await inject({ cluster, victim: pick(random, cluster.nodes), random, streams });
+    const details = await inject({ cluster, workload, victim: pick(random, cluster.nodes), random, streams });
+    if ('stale' in details) staleFiles++;
     print({
       round: ++round,
       second: Math.round((performance.now() - startMs) / 1000),
@@ -83,7 +83,7 @@ async function injectFaults(
     await cluster.ready(cluster.nodes);
     await workload.requireProgress();
   }
-  return round;
+  return { faults: round, staleFiles };
 }
 
 function optionsOf(args: readonly string[]): MixedOptions {
@@ -93,10 +93,12 @@ function optionsOf(args: readonly string[]): MixedOptions {
   const atLeast = (min: number) => (text: string) =>
     /^\d{1,10}$/.test(text) && Number(text) >= min ? Number(text) : invalid(`a whole number of at least ${min}`);
   const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
+  const kinds = Object.keys(FAULTS);
   return new Command('npm run faults -- mixed')
     .option('--duration <time>', 'how long to inject faults', duration, 120_000)
     .option('--seed <number>', 'random seed for fault selection', atLeast(0), randomInt(2 ** 31))
     .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)
+    .addOption(new Option('--faults <kind...>', 'kinds of fault to inject').choices(kinds).default(kinds, 'all'))
     .parse(args, { from: 'user' })
     .opts<MixedOptions>();
 }

@@ -72,6 +72,20 @@ export class Workload {
     assert.ifError(this.failure);
   }
 
+  /** Waits until every stream has three voters, and so has finished replacing lost replicas. */
+  async requireVoters(): Promise<void> {
+    await this.cluster.ready(this.cluster.nodes);
+    for (const { stream } of this.ledgers)
+      await this.withClient({ stream }, (client) => {
+        const hasVoters = async (): Promise<boolean> =>
+          (await client.stream()).replicas.filter(({ voter }) => voter).length === 3;
+        const isQuarantined = (): boolean =>
+          this.cluster.nodes.some((node) => node.storedGroups().some((name) => name.endsWith('.quarantined')));
+        const isWhole = async (): Promise<boolean> => !isQuarantined() && (await hasVoters().catch(falseIfRetryable));
+        return until(`all replicas of ${stream} are voters`, isWhole, { timeoutMs: SETTLE_MS });
+      });
+  }
+
   /** Stops the writers, and then the consumers once they have caught up. */
   async finish(): Promise<void> {
     this.writing.abort();
@@ -89,16 +103,10 @@ export class Workload {
 
   /** Checks every stream on every node, and returns the number of events. */
   async verify(): Promise<number> {
+    await this.requireVoters();
     let events = 0;
     for (const ledger of this.ledgers) {
       const { stream } = ledger;
-      await this.withClient({ stream }, (client) =>
-        until(
-          `all replicas of ${stream} are voters`,
-          async () => (await client.stream()).replicas.filter(({ voter }) => voter).length === 3,
-          { timeoutMs: SETTLE_MS },
-        ),
-      );
       const copies = this.cluster.nodes.map(({ address }) => this.withClient({ stream, hosts: address }, eventsOf));
       const [first = [], ...others] = await Promise.all(copies);
       ledger.verify(first);
@@ -170,6 +178,11 @@ export class Workload {
     const client = new FlotillaClient({ ...this.access, ...options });
     return await run(client).finally(() => client.close());
   }
+}
+
+function falseIfRetryable(error: unknown): false {
+  if (error instanceof FlotillaError && error.retryable) return false;
+  throw error;
 }
 
 async function eventsOf(client: FlotillaClient): Promise<StoredEvent[]> {
