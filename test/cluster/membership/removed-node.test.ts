@@ -29,13 +29,14 @@ test(
     await until('the consumer has received the event', () => handled > 0);
 
     await cluster.client({ hosts: leader.address }).removeMember(node.actor);
-    await until('the node reports its removal', async () => {
+    // The node reports its removal first, and stops serving once its peers refuse it.
+    const refusal = await until('the node refuses reads', async () => {
       assert.ok(node.running, node.lastLogLines());
-      return (await node.readiness())?.reasons.some((reason) => REMOVED.test(reason));
+      const response = await node.http('/v1/streams/default/events');
+      return response !== undefined && REMOVED.test(response.text) && response;
     });
-    const refusal = await node.http('/v1/streams/default/events');
-    assert.equal(refusal?.status, 503);
-    assert.match(refusal.text, REMOVED);
+    assert.deepEqual([refusal.status, JSON.parse(refusal.text).code], [503, 'NOT_READY']);
+    assert.match((await node.readiness())?.reasons.join() ?? '', REMOVED);
     ending.abort();
     await sessions;
     assert.deepEqual(await node.kill('SIGTERM'), { code: 0, signal: null });
