@@ -119,6 +119,7 @@ export const SLOW = [
   'test/client/read/read.test.ts',
   'test/client/released.test.ts',
   'test/client/silent-hosts.test.ts',
+  'test/client/slow-hosts.test.ts',
   'test/cluster/',
   'test/compat/',
   'test/contract/',
