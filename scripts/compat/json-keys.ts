@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Receiver } from '../../test/support/clients/receiver.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
@@ -27,6 +28,31 @@ const ONLINE = [
   ],
 ];
 
+/** The commands that print JSON since 0.2.0. They run after `ONLINE`, because they change and delete its objects. */
+const ONLINE_LATER = [
+  [
+    'stream create spare',
+    'produce --stream spare -n /later -d x --delay 1h --json',
+    'scheduled list --stream spare --json',
+    'scheduled cancel 1.1 --stream spare --json',
+    'export -n /a/* --output exported',
+    'import exported --stream spare --json',
+    'stream delete spare --yes --json',
+  ],
+  ['channel create spare -n /a/*', 'channel delete spare --json'],
+  ['group create spare', ...['pause', 'resume', 'delete'].map((verb) => `group ${verb} spare --json`)],
+  [
+    'webhook pause w',
+    'doctor --json',
+    'webhook parked list w --json',
+    ...['group', 'webhook'].flatMap((noun) => ['replay', 'drop'].map((verb) => `${noun} parked ${verb} w --json`)),
+    ...['rotate-secret w', 'reset w --to end', 'delete w'].map((words) => `webhook ${words} --json`),
+  ],
+  ['produce', 'consume --events 10', 'group', 'commands --events 10'].map(
+    (words) => `bench ${words} --duration 100ms --rate 200 --batch 1 --replicas 1 --json`,
+  ),
+];
+
 /** These print nothing until the webhook's first delivery has failed. */
 const EVENTUAL = /^(webhook attempts|group parked)/;
 
@@ -40,10 +66,31 @@ const SECURE = [
   ],
 ];
 
+const SECURE_LATER = [
+  ['key rotate k --json', 'key revoke k --json'],
+  [
+    'user create v --allow read --password correct-horse-1 --json',
+    'user password v --password correct-horse-2 --json',
+    'user delete v --json',
+  ],
+];
+
+const MEMBERS = [['cluster transfer --json', 'cluster drain 3 --json', 'cluster remove 3 --json']];
+
+const CONTEXTS =
+  'current-context: a\ncontexts:\n  a: { host: localhost, port: 3000, stream: orders, api-key: unused }\n';
+
 const OFFLINE = [
-  ['inspect -d data --json', 'verify -d data --json', 'dump -d data -A 1'],
+  [
+    'inspect -d data --json',
+    'verify -d data --json',
+    'dump -d data -A 1',
+    'salvage -d data --backup salvaged --json',
+    'repair -d data --json',
+  ],
   ['restore backup --verify-only --json', 'restore backup -d restored -A 1 --json'],
   ['sim --seed 1 --steps 50 --json'],
+  ['list', 'show a', 'use a', 'delete a'].map((words) => `context ${words} --json`),
 ];
 
 /** Runs the commands of a built checkout and collects the keys of their JSON output, with the type of each value. */
@@ -71,15 +118,31 @@ export class JsonKeys {
     await client.close();
     const receiver = await Receiver.start(() => 500);
     const rows = ONLINE.map((row) => row.map((line) => line.replace('URL', receiver.url)));
-    await this.runAll(cluster, rows, ['-H', cluster.node(1).address]).finally(() => receiver.stop());
+    const options = ['-H', cluster.node(1).address];
+    try {
+      await this.runAll(cluster, rows, options);
+      if (this.commands.includes('scheduled')) await this.runAll(cluster, ONLINE_LATER, options);
+    } finally {
+      await receiver.stop();
+    }
   }
 
+  /** Starts a secure cluster of three nodes, of which two remain. */
   async secure(cluster: Cluster): Promise<void> {
-    await this.runAll(cluster, SECURE, ['-H', cluster.node(1).address, '--cluster-key', cluster.key.path]);
+    const [first, second, late] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const options = ['-H', first.address, '--cluster-key', cluster.key.path];
+    for (const node of [first, second]) node.start();
+    for (const node of [first, second]) await until('the node listens', () => node.readiness());
+    await this.runAll(cluster, [[`cluster form --without ${late.address} --json`]], options);
+    await cluster.start();
+    for (const rows of [SECURE, SECURE_LATER, MEMBERS]) await this.runAll(cluster, rows, options);
   }
 
   /** Needs the node of {@link online}, stopped. */
   async offline(cluster: Cluster): Promise<void> {
+    const folder = join(dirname(cluster.dataDir), 'flotilla');
+    await mkdir(folder);
+    await writeFile(join(folder, 'config.yaml'), CONTEXTS, { mode: 0o600 });
     await this.runAll(cluster, OFFLINE, []);
   }
 
@@ -101,9 +164,15 @@ export class JsonKeys {
     if (name === undefined) return;
     const output = await until(`"${line}" prints its result`, async () => {
       const args = [join(this.root, 'cli/flotilla.cjs'), ...line.split(' '), ...options];
-      const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
-      // The receiver rejects the test request, and a recovery without --yes-lose-events is only a preview.
-      assert.ok(code === 0 || (/^(webhook test|cluster recover)/.test(line) && stdout !== ''), `${line}: ${stderr}`);
+      const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, {
+        cwd,
+        env: { XDG_CONFIG_HOME: cwd },
+      }).result();
+      // The receiver rejects the test request, a recovery is only previewed, and a busy machine can fail a health check.
+      assert.ok(
+        code === 0 || (/^(webhook test|cluster recover|doctor)/.test(line) && stdout !== ''),
+        `${line}: ${stderr}`,
+      );
       return EVENTUAL.test(line) && !stdout.includes('{') ? undefined : stdout;
     });
     const label = line.includes('--verify-only') ? `${name} --verify-only` : name;

@@ -20,20 +20,18 @@ interface Operation {
 
 /** Starts nodes of a built checkout and lists their HTTP routes, their metrics and the JSON keys of the commands. */
 export async function nodeSurface(root: string): Promise<Record<'http' | 'metrics' | 'json', string[]>> {
-  const commands = await cliFlags(root);
-  const json = new JsonKeys(root, commands);
-  const args = commands.includes('webhook') ? LOOPBACK_WEBHOOKS : [];
-  const served = await withNodes(root, { nodes: 1, args }, async (cluster) => {
+  const json = new JsonKeys(root, await cliFlags(root));
+  const served = await withNodes(root, { nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
     const node = cluster.node(1);
+    await cluster.start();
     await json.online(cluster);
     const lists = { http: await httpRoutes(node), metrics: await metricNames(node) };
     await node.kill('SIGTERM');
     await json.offline(cluster);
     return lists;
   });
-  const isSecure = commands.includes('key');
-  await withNodes(root, { nodes: 2, isSecure }, async (cluster) => {
-    if (isSecure) await json.secure(cluster);
+  await withNodes(root, { nodes: 3, isSecure: true }, async (cluster) => {
+    await json.secure(cluster);
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     await json.recovery(cluster);
   });
@@ -48,7 +46,6 @@ async function withNodes<Result>(
   const cluster = await Cluster.plan(options);
   try {
     for (const node of cluster.nodes) node.program = [join(root, 'cli/flotilla.cjs')];
-    await cluster.start();
     return await use(cluster);
   } finally {
     await cluster.close();

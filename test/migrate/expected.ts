@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { EventInput, FlotillaClient } from '../../src/client/index.js';
+import type { Event, EventInput, FlotillaClient } from '../../src/client/index.js';
+import { until } from '../support/until.js';
+import type { ExpectedDerived } from './derived.js';
 import { FIXTURES, toArray } from './fixtures.js';
 
 /** The keys that tests act on. All others are compared as they are; see test/fixtures/README.md. */
@@ -18,16 +20,50 @@ export interface ExpectedStream {
 }
 
 export interface Expected {
+  readonly release: string;
   readonly nodes: readonly { readonly port: number; readonly args: readonly string[] }[];
   readonly beforeStart?: readonly string[];
   readonly afterStart?: readonly string[];
   readonly webhookPort?: number;
   readonly access?: object;
+  /** The only consumer group that the API key `worker` may see, and another one in its stream. */
+  readonly worker?: { readonly stream: string; readonly group: string; readonly other: string };
+  /** The directory, if `open()` wrote it. */
+  readonly embedded?: string;
+  readonly derived?: Readonly<Record<string, ExpectedDerived>>;
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
 }
 
+const CHECKED_KEYS = 'release nodes beforeStart afterStart webhookPort access worker embedded streams derived'.split(
+  ' ',
+);
+
 export function expectedOf(fixture: string): Expected {
-  return JSON.parse(readFileSync(join(FIXTURES, `${fixture}.json`), 'utf8')) as Expected;
+  const expected = JSON.parse(readFileSync(join(FIXTURES, `${fixture}.json`), 'utf8')) as Expected;
+  assertNoOtherKeys(Object.fromEntries(Object.entries(expected).filter(([key]) => !CHECKED_KEYS.includes(key))));
+  return expected;
+}
+
+/** Fails if the fixture of a new release describes something that no test checks yet. */
+export function assertNoOtherKeys(others: object): void {
+  assert.deepEqual(Object.keys(others), [], 'no test checks these keys of the fixture');
+}
+
+export function summaryOf(events: readonly Event[]): { events: number; sha256: string } {
+  const lines = events.map(({ id, namespace, data }) => `${id}\t${namespace}\t${Buffer.from(data).toString('base64')}`);
+  return { events: events.length, sha256: digest(lines) };
+}
+
+/** The consumer group delivers these events, in any order, and then has nothing left. */
+export async function assertDelivers(client: FlotillaClient, name: string, ids: readonly string[]): Promise<void> {
+  const delivered: string[] = [];
+  for await (const delivery of client.group(name)) {
+    delivered.push(delivery.event.id);
+    await delivery.acknowledge();
+    if (delivered.length === ids.length) break;
+  }
+  assert.deepEqual(delivered.sort(), ids);
+  await until(`${name} has nothing pending`, async () => (await client.group(name).info()).lag === 0);
 }
 
 /** Checks every key except `pending` and `undelivered`, which can only be checked by consuming the events. */
@@ -44,10 +80,7 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
   });
   const actual = {
     ...(await client.stream()),
-    events: events.length,
-    sha256: digest(
-      events.map(({ id, namespace, data }) => `${id}\t${namespace}\t${Buffer.from(data).toString('base64')}`),
-    ),
+    ...summaryOf(events),
     attributesSha256: digest(
       json.map((each) => JSON.stringify([each.parentId, each.type, each.contentType, each.metadata])),
     ),

@@ -1,60 +1,111 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { releases } from '../../scripts/compat/records.js';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
+import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { flotilla } from '../support/processes/command-process.js';
 import { until } from '../support/until.js';
-import { assertContains, assertStream, type Expected, type ExpectedStream, expectedOf } from './expected.js';
+import { assertDerived, assertDerivedAgain } from './derived.js';
+import {
+  assertContains,
+  assertDelivers,
+  assertStream,
+  type Expected,
+  type ExpectedStream,
+  expectedOf,
+} from './expected.js';
 import { FIXTURES, toArray, Unpacked } from './fixtures.js';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {
-  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked', string>>;
+  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked' | 'worker', string>>;
   readonly login: { readonly user: string; readonly password: string };
   readonly webhook: string;
 }
 
 const NEW_EVENT = { namespace: '/after/upgrade', data: 'new' };
-const archives = readdirSync(FIXTURES, { recursive: true, encoding: 'utf8' }).filter((name) =>
-  name.endsWith('.tar.gz'),
-);
+const files = readdirSync(FIXTURES, { recursive: true, encoding: 'utf8' }).sort();
+const namesEndingIn = (suffix: string): string[] =>
+  files
+    .filter((file) => file.endsWith(suffix))
+    .map((file) => file.slice(0, -suffix.length))
+    .sort();
+const archives = namesEndingIn('.tar.gz');
 
-for (const name of archives.map((archive) => archive.replace('.tar.gz', '')).sort()) {
+type Connect = (stream: string) => FlotillaClient;
+
+test('every release has fixtures, and every archive has its expected contents', () => {
+  assert.deepEqual([...new Set(archives.map((name) => dirname(name)))], releases());
+  assert.deepEqual(namesEndingIn('.json'), archives);
+});
+
+for (const name of archives) {
+  const expected = expectedOf(name);
+
   test(`the fixture ${name} opens whole, accepts new events and opens again`, async (context) => {
-    const expected = expectedOf(name);
     const fixture = new Unpacked(context, name);
     await start(fixture, expected);
-    const access = expected.access === undefined ? {} : await assertAccess(fixture, expected.access);
-    const listed = (await fixture.client(access).streams()).map((stream) => stream.name);
-    assert.deepEqual(listed.sort(), Object.keys(expected.streams).sort());
-
-    const written = new Map<string, unknown>();
-    for (const [stream, contents] of Object.entries(expected.streams)) {
-      const client = fixture.client({ ...access, stream });
-      await assertStream(client, contents);
-      await assertPending(client, contents);
-      await assertUndelivered(fixture, client, contents, expected.webhookPort);
-      await (await client.openProducer(producerOf(contents))).append([NEW_EVENT]);
-      assert.equal((await client.stream()).nextCounter, contents.nextCounter + 1);
-      written.set(stream, await eventsOf(client));
-      await client.close();
-    }
+    const access = expected.access === undefined ? {} : await assertAccess(fixture, expected);
+    const connect: Connect = (stream) => fixture.client({ ...access, stream });
+    const written = await assertAndAppend(fixture, connect, expected);
 
     await Promise.all(fixture.nodes.map((node) => node.kill()));
     for (const { actor } of fixture.nodes)
       assert.deepEqual((await verifyNode({ dataDir: fixture.dataDir, actor })).damages, []);
     await fixture.start();
-    for (const [stream, contents] of Object.entries(expected.streams)) {
-      const client = fixture.client({ ...access, stream });
-      assert.deepEqual(await eventsOf(client), written.get(stream));
-      assertContains((await client.stream()).settings, contents.settings);
-      const producer = await client.openProducer(producerOf(contents));
-      assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
-    }
+    await assertReopened(connect, expected, written);
   });
+
+  const { embedded } = expected;
+  if (embedded === undefined) continue;
+  test(`the fixture ${name} opens whole as an embedded store, and then in a server`, async (context) => {
+    const fixture = new Unpacked(context, name);
+    await using store = await open({ dataDir: join(fixture.folder, embedded) });
+    const written = await assertAndAppend(fixture, (stream) => store.connect({ stream }), expected);
+    await store.close();
+    await start(fixture, expected);
+    await assertReopened((stream) => fixture.client({ stream }), expected, written);
+  });
+}
+
+/** Checks all streams, appends an event to each, and returns their events. */
+async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Expected): Promise<Map<string, unknown>> {
+  const { streams, derived = {}, webhookPort, beforeStart } = expected;
+  // A stream whose counters depend on the time of the test is described only in `derived`.
+  const names = Object.keys({ ...streams, ...derived });
+  assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), names.toSorted());
+  const written = new Map<string, unknown>();
+  for (const stream of names) {
+    await using client = connect(stream);
+    const contents = streams[stream];
+    if (contents !== undefined) await assertStream(client, contents);
+    await assertDerived(client, derived[stream] ?? {}, beforeStart?.[0] === 'restore');
+    if (contents !== undefined) {
+      for (const [group, ids] of Object.entries(contents.pending ?? {})) await assertDelivers(client, group, ids);
+      await assertUndelivered(fixture, client, contents, webhookPort);
+      await (await client.openProducer(producerOf(contents))).append([NEW_EVENT]);
+      assert.equal((await client.stream()).nextCounter, contents.nextCounter + 1);
+    }
+    written.set(stream, await eventsOf(client));
+  }
+  return written;
+}
+
+async function assertReopened(connect: Connect, expected: Expected, written: Map<string, unknown>): Promise<void> {
+  for (const [stream, events] of written) {
+    const client = connect(stream);
+    assert.deepEqual(await eventsOf(client), events);
+    await assertDerivedAgain(client, expected.derived?.[stream] ?? {});
+    const contents = expected.streams[stream];
+    if (contents === undefined) continue;
+    assertContains((await client.stream()).settings, contents.settings);
+    const producer = await client.openProducer(producerOf(contents));
+    assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
+  }
 }
 
 async function start(fixture: Unpacked, { nodes, beforeStart, afterStart }: Expected): Promise<void> {
@@ -88,7 +139,7 @@ function secretsOf({ folder }: Unpacked): Secrets {
 }
 
 /** Resolves with the options of an administrator's client. */
-async function assertAccess(fixture: Unpacked, expected: object): Promise<ClientOptions> {
+async function assertAccess(fixture: Unpacked, { access: expected, worker }: Expected): Promise<ClientOptions> {
   const { keys, login } = secretsOf(fixture);
   const ca = readFileSync(join(fixture.folder, 'ca.pem'), 'utf8');
   const admin = { ca, apiKey: keys.admin };
@@ -98,20 +149,15 @@ async function assertAccess(fixture: Unpacked, expected: object): Promise<Client
   await assert.rejects(fixture.client({ ca, apiKey: keys.shop }).append([NEW_EVENT]), { code: 'PERMISSION_DENIED' });
   const { token } = await fixture.client({ ca }).access.createToken(login);
   assert.notEqual((await toArray(fixture.client({ ca, token }).read({ glob: '/orders/*' }))).length, 0);
-  return admin;
-}
-
-async function assertPending(client: FlotillaClient, { pending = {} }: ExpectedStream): Promise<void> {
-  for (const [name, ids] of Object.entries(pending)) {
-    const delivered: string[] = [];
-    for await (const delivery of client.group(name)) {
-      delivered.push(delivery.event.id);
-      await delivery.acknowledge();
-      if (delivered.length === ids.length) break;
-    }
-    await until(`${name} has nothing pending`, async () => (await client.group(name).info()).lag === 0);
-    assert.deepEqual(delivered.sort(), ids);
+  if (worker !== undefined) {
+    const limited = fixture.client({ ca, apiKey: keys.worker, stream: worker.stream });
+    assert.deepEqual(
+      (await limited.groups()).map(({ name }) => name),
+      [worker.group],
+    );
+    await assert.rejects(limited.group(worker.other).info(), { code: 'PERMISSION_DENIED' });
   }
+  return admin;
 }
 
 async function assertUndelivered(
@@ -122,7 +168,7 @@ async function assertUndelivered(
 ): Promise<void> {
   for (const [name, ids] of Object.entries(undelivered)) {
     const receiver = await Receiver.start(() => 204, port);
-    await client.webhook(name).resume();
+    assert.equal((await client.webhook(name).resume()).pausedFor, '');
     await until(`${name} has sent its events`, async () => (await client.webhook(name).info()).lag === 0);
     await receiver.stop();
     const bodies = receiver.requests.map((request) => verified(request, secretsOf(fixture).webhook));

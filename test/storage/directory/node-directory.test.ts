@@ -8,6 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { actorId } from '../../../src/base/index.js';
+import { VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
 import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
 import { programArguments } from '../../support/processes/program.js';
 import {
@@ -173,6 +174,18 @@ test('a damaged identity is refused', async (t) => {
   await assert.rejects(open(dir), { code: 'FOREIGN_NODE' });
   await writeFile(path, sound);
   await (await open(dir)).close();
+});
+
+test('the identity format follows the cluster version, and concurrent changes do not lower it', async (t) => {
+  const dir = await formed(t);
+  const directory = await open(dir);
+  await directory.noteVersion(VERSION_4);
+  assert.deepEqual([directory.identity.format, directory.requiredVersion], [2, VERSION_4]);
+  await Promise.all([directory.noteVersion(VERSION_5), directory.noteStamped(), directory.noteVersion(VERSION_4)]);
+  await directory.close();
+  const reopened = await open(dir);
+  await reopened.close();
+  assert.deepEqual([reopened.identity.format, reopened.requiredVersion], [3, VERSION_5]);
 });
 
 test('an identity of a newer format is refused', async (t) => {
