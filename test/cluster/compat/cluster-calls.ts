@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { VERSION_4 } from '../../../src/machine/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 import { useStream } from './stream-calls.js';
+import { useVersion4 } from './version-4-calls.js';
 
 export interface Roles {
   /** Receives the client's calls. */
@@ -10,12 +12,14 @@ export interface Roles {
   /** Is made the leader of everything. */
   readonly leader: ClusterNode;
   readonly bystander: ClusterNode;
+  /** The active cluster version. */
+  readonly version: number;
   /** Returns a client that only talks to `caller`. */
   readonly connect: (stream: string) => FlotillaClient;
 }
 
 /** Triggers every relayed call between two of three nodes. Most go from `caller` to `leader`, a few the other way. */
-export async function relayEveryCall({ caller, leader, bystander, connect }: Roles): Promise<void> {
+export async function relayEveryCall({ caller, leader, bystander, version, connect }: Roles): Promise<void> {
   await using client = connect('default');
   // A drained node gets no new streams, so both start on the caller. Balancing then moves one of them.
   for (const { actor } of [bystander, leader]) await client.drainMember(actor);
@@ -29,6 +33,7 @@ export async function relayEveryCall({ caller, leader, bystander, connect }: Rol
 
   await using relayed = connect('remote');
   await useStream(relayed, `http://127.0.0.1:${caller.port + 1000}/v1/streams/remote`);
+  if (version >= VERSION_4) await useVersion4(relayed, `http://127.0.0.1:${caller.port + 1000}/v1`);
   await until('the leader reports the lag', async () =>
     (await client.stream()).replicas.every(({ lag }) => lag !== null),
   );

@@ -12,14 +12,18 @@ import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
 import { releaseBuild, releasedClient } from './release-build.js';
+import { useStream } from './stream-calls.js';
 import { toArray } from './to-array.js';
+import { useVersion4 } from './version-4-calls.js';
 
 const EVENT = { namespace: '/a', data: 'text' };
 
 for (const release of releases()) {
+  const isBefore020 = release === 'a8c31cb' || release === 'ad8c9e0';
+
   test(
     `the client of ${release} works with a current node`,
-    withReadyCluster({ nodes: 1 }, async (cluster) => {
+    withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
       await using client = new (await releasedClient(release))({ hosts: cluster.node(1).address });
       const ids = (await client.append([EVENT, EVENT])).ids();
       assert.deepEqual(
@@ -59,14 +63,20 @@ for (const release of releases()) {
         const expected = (await toArray(cluster.client().read(options))).map((event) => event.toJSON());
         assert.deepEqual(
           (await toArray(client.read(options))).map((event) => event.toJSON()),
-          expected.map(({ deliverAt: _, ...event }) => event),
+          isBefore020 ? expected.map(({ deliverAt: _, ...event }) => event) : expected,
         );
       }
-      if (release !== 'ad8c9e0') return;
+      if (release === 'a8c31cb') return;
       const delivered: string[] = [];
       for await (const { event } of client.group('later', { glob: '/later/7' }))
         if (delivered.push(event.text()) === 4) break;
       assert.deepEqual(delivered, ['7', '57', '107', '157']);
+      if (isBefore020) return;
+      await client.createStream('features');
+      await using features = client.forStream('features');
+      const api = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1`;
+      await useStream(features, `${api}/streams/features`);
+      await useVersion4(features, api);
     }),
   );
 

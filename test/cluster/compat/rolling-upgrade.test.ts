@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import { FIRST_VERSION, VERSION_4 } from '../../../src/machine/index.js';
 import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -15,13 +16,12 @@ import { relayEveryCall } from './cluster-calls.js';
 import { releaseBuild, releasedClient } from './release-build.js';
 import { toArray } from './to-array.js';
 
-const RELEASE = 'ad8c9e0';
-const RELEASE_VERSION = 1;
-const RELEASE_CALLS = 58;
+/** The highest cluster version of each release, and the number of relayed calls that it defines. */
+const RELEASES = [
+  { release: 'ad8c9e0', version: FIRST_VERSION, callCount: 58 },
+  { release: '9d5ed7a', version: VERSION_4, callCount: 71 },
+] as const;
 const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
-
-const released = await releaseBuild(RELEASE);
-const ReleasedClient = await releasedClient(RELEASE);
 
 /** Selects the build for the node's next start, and clears its trace. */
 function install(node: ClusterNode, root: string): void {
@@ -35,8 +35,8 @@ function traced(node: ClusterNode, kind: 'defines' | number): string[] {
   return readFileSync(`${node.logPath}.trace`, 'utf8').match(new RegExp(`(?<=^${kind} ).*`, 'gm')) ?? [];
 }
 
-function pinnedClient({ address }: ClusterNode, stream: string): FlotillaClient {
-  const client = new ReleasedClient({ hosts: address, stream, followLeader: false });
+function pinnedClient(Client: typeof FlotillaClient, { address }: ClusterNode, stream: string): FlotillaClient {
+  const client = new Client({ hosts: address, stream, followLeader: false });
   // No option keeps a client from switching to another member, which would bypass the relay.
   Object.assign(Reflect.get(client, 'context').hosts, { learn: () => undefined, prefer: () => undefined });
   return client;
@@ -68,76 +68,86 @@ async function rejectsNewDeliveryOptions(client: FlotillaClient): Promise<void> 
   assert.deepEqual([await last.read(), await last.read()], [id, id]);
 }
 
-test(
-  `a cluster of ${RELEASE} is upgraded node by node under load, with one rollback`,
-  withCluster({ args: ARGS }, async (cluster, context) => {
-    const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    const hosts = [first, second, third].map(({ address }) => address);
-    for (const node of cluster.nodes) install(node, released);
-    await cluster.start();
+for (const { release, version, callCount } of RELEASES)
+  test(
+    `a cluster of ${release} is upgraded node by node under load, with one rollback`,
+    withCluster({ args: ARGS }, async (cluster, context) => {
+      const released = await releaseBuild(release);
+      const ReleasedClient = await releasedClient(release);
+      const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+      const hosts = [first, second, third].map(({ address }) => address);
+      for (const node of cluster.nodes) install(node, released);
+      await cluster.start();
 
-    await using oldClient = new ReleasedClient({ hosts });
-    const loads = Object.entries({ old: oldClient, new: cluster.client() }).map(
-      ([name, client]) => new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
-    );
-    const progress = () => Promise.all(loads.map((load) => load.progress(20)));
-    const activeVersions = () =>
-      Promise.all(cluster.running.map(async (node) => (await node.clusterStatus()).activeVersion));
-    const restart = async (node: ClusterNode, root: string): Promise<void> => {
-      assert.deepEqual(await activeVersions(), [RELEASE_VERSION, RELEASE_VERSION, RELEASE_VERSION]);
-      assert.equal((await node.kill('SIGTERM')).code, 0);
-      install(node, root);
-      node.start();
-      await cluster.ready();
-      await progress();
-      assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_new_beginnings_total 0$/m);
-    };
-
-    try {
-      await progress();
-      await restart(first, ROOT);
-      await Promise.all(
-        [first, second].map(({ address }) =>
-          rejectsNewDeliveryOptions(cluster.client({ hosts: address, followLeader: false })),
-        ),
+      await using oldClient = new ReleasedClient({ hosts });
+      const loads = Object.entries({ old: oldClient, new: cluster.client() }).map(
+        ([name, client]) =>
+          new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
       );
-      const directions = [
-        { caller: first, leader: second, bystander: third },
-        { caller: second, leader: first, bystander: third },
-      ];
-      for (const roles of directions)
-        await relayEveryCall({ ...roles, connect: (stream) => pinnedClient(roles.caller, stream) });
-      // The list comes from the release's own registry, so no call can be overlooked.
-      const calls = traced(second, 'defines');
-      assert.equal(calls.length, RELEASE_CALLS);
-      const unused = directions.flatMap(({ caller, leader }) => {
-        const answered = traced(leader, caller.actor);
-        return calls.filter((name) => !answered.includes(name)).map((name) => `${name} from node ${caller.actor}`);
-      });
-      assert.deepEqual(unused, []);
+      const progress = () => Promise.all(loads.map((load) => load.progress(20)));
+      const activeVersions = () =>
+        Promise.all(cluster.running.map(async (node) => (await node.clusterStatus()).activeVersion));
+      const isActive = async (wanted: number) => (await activeVersions()).every((active) => active === wanted);
+      const restart = async (node: ClusterNode, root: string): Promise<void> => {
+        assert.deepEqual(await activeVersions(), [version, version, version]);
+        assert.equal((await node.kill('SIGTERM')).code, 0);
+        install(node, root);
+        node.start();
+        await cluster.ready();
+        await progress();
+        assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_new_beginnings_total 0$/m);
+      };
 
-      // An older leader could not load a recursive schema, and would refuse every append.
-      const recursive = { schemas: { '/trees': { items: { $ref: '#' } } } };
-      await cluster.client().transferLeadership(first.actor);
-      await assert.rejects(cluster.client().setStream(recursive), { code: 'UPGRADE_NEEDED' });
+      try {
+        await progress();
+        await until('the release has activated its version', () => isActive(version));
+        await restart(first, ROOT);
+        if (version < VERSION_4)
+          await Promise.all(
+            [first, second].map(({ address }) =>
+              rejectsNewDeliveryOptions(cluster.client({ hosts: address, followLeader: false })),
+            ),
+          );
+        const directions = [
+          { caller: first, leader: second, bystander: third },
+          { caller: second, leader: first, bystander: third },
+        ];
+        for (const roles of directions)
+          await relayEveryCall({
+            ...roles,
+            version,
+            connect: (stream) => pinnedClient(ReleasedClient, roles.caller, stream),
+          });
+        // The list comes from the release's own registry, so no call can be overlooked.
+        const calls = traced(second, 'defines');
+        assert.equal(calls.length, callCount);
+        const unused = directions.flatMap(({ caller, leader }) => {
+          const answered = traced(leader, caller.actor);
+          return calls.filter((name) => !answered.includes(name)).map((name) => `${name} from node ${caller.actor}`);
+        });
+        assert.deepEqual(unused, []);
 
-      await restart(second, ROOT);
-      await restart(first, released);
-      await restart(third, ROOT);
-      await restart(first, ROOT);
-      await until('the new version is active', async () =>
-        (await activeVersions()).every((version) => version === SPOKEN_VERSIONS.highest),
-      );
-      await cluster.client().setStream(recursive);
-      await progress();
-    } finally {
-      await Promise.all(loads.map((load) => load.stop()));
-    }
-    const events = await cluster.equalDumps();
-    context.diagnostic(`${events.length} events were appended during the upgrade`);
-    for (const load of loads) {
-      load.verify(events);
-      assert.deepEqual([...load.refused, ...load.unknown], []);
-    }
-  }),
-);
+        // A leader of ad8c9e0 could not load a recursive schema, and would refuse every append.
+        const recursive = { schemas: { '/trees': { items: { $ref: '#' } } } };
+        await cluster.client().transferLeadership(first.actor);
+        if (version < VERSION_4)
+          await assert.rejects(cluster.client().setStream(recursive), { code: 'UPGRADE_NEEDED' });
+
+        await restart(second, ROOT);
+        await restart(first, released);
+        await restart(third, ROOT);
+        await restart(first, ROOT);
+        await until('the new version is active', () => isActive(SPOKEN_VERSIONS.highest));
+        await cluster.client().setStream(recursive);
+        await progress();
+      } finally {
+        await Promise.all(loads.map((load) => load.stop()));
+      }
+      const events = await cluster.equalDumps();
+      context.diagnostic(`${events.length} events were appended during the upgrade`);
+      for (const load of loads) {
+        load.verify(events);
+        assert.deepEqual([...load.refused, ...load.unknown], []);
+      }
+    }),
+  );

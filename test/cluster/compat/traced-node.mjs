@@ -21,7 +21,11 @@ RelayedCalls.prototype.answerTo = function (name, answer) {
       relay.send = send;
       return send(...args);
     };
-    return answer(caller, relay);
+    return answer(caller, relay).catch((error) => {
+      // Without a cluster key, this call is made only after "schedule.cancelManaged" has found nothing.
+      if (name === 'schedule.cancel' && error.code === 'NOT_FOUND') trace(`${relay.from} ${name}`);
+      throw error;
+    });
   });
 };
 

@@ -1,11 +1,18 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { restoreInto } from '../../../src/offline/index.js';
+import { VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
+import { BackupFolder } from '../../../src/offline/backup-folder.js';
+import { backUp, restoreInto } from '../../../src/offline/index.js';
+import { guardedFor } from '../../../src/storage/disk/index.js';
+import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
 import { Unpacked } from '../../migrate/fixtures.js';
 import { withCluster } from '../../support/processes/cluster.js';
+import { CommandProcess } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
+import { releaseBuild } from '../compat/release-build.js';
+import { toArray } from '../compat/to-array.js';
 import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
 
 const EVENT = { namespace: '/a', data: 'x' };
@@ -24,8 +31,8 @@ test(
     await killAll(cluster);
     await start(cluster, 'current');
     await node.kill();
-    await assertRefused(cluster, 'a8c31cb', node, /identity has format 3/);
-    await assertRefused(cluster, 'ad8c9e0', node, /identity has format 3/);
+    await assertRefused(cluster, 'a8c31cb', node, /identity has format [23]/);
+    await assertRefused(cluster, 'ad8c9e0', node, /identity has format [23]/);
     await start(cluster, 'current', [node]);
     assert.deepEqual(await cluster.equalDumps(), events);
   }),
@@ -83,8 +90,57 @@ test(
 
     await killAll(cluster);
     await start(cluster, 'current');
-    await versionActive(two, 4);
+    await versionActive(two, SPOKEN_VERSIONS.highest);
     await two.kill('SIGTERM');
     await assertRefused(cluster, 'ad8c9e0', two, /identity has format 3/);
+  }),
+);
+
+test(
+  '9d5ed7a reopens its directory and reads backups until version 5 is needed, and then refuses them',
+  withCluster({ nodes: 2 }, async (cluster) => {
+    const [one, two] = [cluster.node(1), cluster.node(2)];
+    const client = cluster.client();
+    await start(cluster, '9d5ed7a');
+    await versionActive(two, VERSION_4);
+    await two.kill();
+    await start(cluster, 'current', [two]);
+    await client.transferLeadership(two.actor);
+    const { id } = await client.produce(EVENT);
+    const { id: later } = await client.produce({ ...EVENT, delayMs: 3_600_000 });
+    await client.group('held').create();
+    await client.group('held').pause();
+    await client.projection('totals', { glob: '/a' }).seek(id);
+
+    const directory = join(dirname(cluster.dataDir), 'backup');
+    const command = [join(await releaseBuild('9d5ed7a'), 'cli/flotilla.cjs'), 'restore', directory, '--verify-only'];
+    const verify = () => new CommandProcess(process.execPath, command).result();
+    await backUp({ client, stream: 'default', directory });
+    assert.equal((await verify()).code, 0);
+    const folder = await BackupFolder.open(directory);
+    await folder.writeManifest(guardedFor(folder.requireManifest(), VERSION_5));
+    assert.match((await verify()).stderr, /manifest has format 3/);
+
+    await killAll(cluster);
+    await start(cluster, '9d5ed7a');
+    await client.transferLeadership(two.actor);
+    assert.equal((await cluster.equalDumps()).length, 2);
+    assert.deepEqual(
+      (await toArray(client.scheduled())).map((event) => event.id),
+      [later],
+    );
+    assert.equal((await client.group('held').info()).paused, true);
+    assert.equal((await client.projection('totals').info()).checkpoint, id);
+    await assert.rejects(restoreInto({ client, backupDirectory: directory, stream: 'copy' }), /snapshot has format 4/);
+    for (const node of [one, two])
+      assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_damage_found_total 0$/m);
+
+    await killAll(cluster);
+    await start(cluster, 'current');
+    await versionActive(two, SPOKEN_VERSIONS.highest);
+    await two.kill('SIGTERM');
+    await assertRefused(cluster, '9d5ed7a', two, /identity has format 3/);
+    await start(cluster, 'current', [two]);
+    assert.equal((await cluster.equalDumps()).length, 2);
   }),
 );
