@@ -75,6 +75,7 @@ export const LONG = [
   'test/cluster/migrate/rollback.test.ts',
   'test/migrate/backups.test.ts',
   'test/migrate/directory.test.ts',
+  'test/cluster/compat/boot-stamps.test.ts',
   'test/cluster/compat/node-surface.test.ts',
   'test/cluster/compat/old-node.test.ts',
   'test/cluster/compat/released-clients.test.ts',

@@ -1,13 +1,14 @@
 import { join } from 'node:path';
 import {
   groupsPathOf,
+  hardStatePath,
   type NodeIdentity,
   readKnownMembers,
   setAsideFolders,
   writeIdentity,
 } from '../storage/directory/index.js';
 import { type Disk, readSlots, unlessDamaged } from '../storage/disk/index.js';
-import { hardStatePath, type StoredHardState } from '../storage/log/index.js';
+import type { StoredHardState } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 
 /**

@@ -2,10 +2,17 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { Semaphore } from '../raft-group/index.js';
-import { groupIdsAmong, groupsPathOf, readIdentity, readKnownMembers, readPlan } from '../storage/directory/index.js';
+import {
+  groupIdsAmong,
+  groupsPathOf,
+  hardStatePath,
+  readIdentity,
+  readKnownMembers,
+  readPlan,
+} from '../storage/directory/index.js';
 import { readCheckedFile, readCheckedFileAndRest, readSlots, requireKnownFormat } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/index.js';
-import { hardStatePath, journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.js';
+import { journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.js';
 import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.js';
 
 /**

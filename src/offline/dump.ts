@@ -7,7 +7,7 @@ import { ClusterMachine, type ClusterState, isHeldBy, streamNamed } from '../mac
 import { StreamMachine } from '../machine/stream/index.js';
 import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
-import { groupsPathOf, newIdentity, readIdentity } from '../storage/directory/index.js';
+import { groupsPathOf, newIdentity, readCurrentIdentity, readIdentity } from '../storage/directory/index.js';
 import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
@@ -93,7 +93,7 @@ async function withStoppedGroup<Result>(
   action: (log: StreamLog) => Promise<Result>,
 ): Promise<Result> {
   // Of a damaged identity no more is known; the log may be whole all the same.
-  const found = await readIdentity(path).catch(rethrowEnvironmentFailure);
+  const found = await readCurrentIdentity(path).catch(rethrowEnvironmentFailure);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
   if (await isThere(quarantineNotePath(groupsPath, group)))

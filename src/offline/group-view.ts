@@ -1,12 +1,18 @@
 import { join } from 'node:path';
 import type { GroupId, LogIndex } from '../base/index.js';
-import { olderCopyOf } from '../storage/directory/index.js';
-import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure } from '../storage/disk/index.js';
+import { hardStatePath, olderCopyOf } from '../storage/directory/index.js';
 import {
-  beginOf,
-  hardStatePath,
+  type Disk,
+  listIfPresent,
+  readSlots,
+  rethrowEnvironmentFailure,
+  type SlotsOnDisk,
+} from '../storage/disk/index.js';
+import {
+  isStagedLogCurrent,
   type Marker,
   markerPath,
+  olderMarkerOf,
   type StoredHardState,
   segmentsPath,
   stagedPath,
@@ -64,9 +70,11 @@ export interface GroupView {
 
 /** Reads a group's small files and changes none. `stampedBoot` is of the node's identity, where that can be read. */
 export async function viewGroup(disk: Disk, path: string, group: GroupId, stampedBoot?: number): Promise<GroupView> {
-  const hardState = await viewSlots<StoredHardState>(disk, hardStatePath(path));
-  const marker = await viewSlots<Marker>(disk, markerPath(path));
-  const older = olderCopyOf(contentOf(hardState.newest)?.boot ?? Number.POSITIVE_INFINITY, stampedBoot);
+  const hardState = viewSlots(hardStatePath(path), await readSlots<StoredHardState>(disk, hardStatePath(path)));
+  const stored = contentOf(hardState.newest);
+  const markerSlots = await readSlots<Marker>(disk, markerPath(path));
+  const marker = viewSlots(markerPath(path), markerSlots, stored && olderMarkerOf(markerSlots, stored));
+  const older = olderCopyOf(stored?.boot ?? Number.POSITIVE_INFINITY, stampedBoot);
   const beginIndex = contentOf(marker.newest)?.beginIndex;
   return { group, path, hardState, older, marker, segments: await viewSegments(disk, path, group, beginIndex) };
 }
@@ -76,8 +84,13 @@ export function contentOf<Content>(found: Found<Content>): Content | undefined {
   return found.kind === 'sound' ? found.content : undefined;
 }
 
-async function viewSlots<Content>(disk: Disk, path: string): Promise<FoundSlots<Content>> {
-  const slots = await readSlots<Content>(disk, path);
+/** An outdated file says as little about the present as a corrupt one. */
+function viewSlots<Content>(
+  path: string,
+  slots: SlotsOnDisk<Content> | undefined,
+  older?: string,
+): FoundSlots<Content> {
+  if (older !== undefined) return { path, newest: { kind: 'damaged', why: older }, damagedSlots: [] };
   if (slots === undefined) return { path, newest: { kind: 'missing' }, damagedSlots: [] };
   const { newest, damaged } = slots;
   return {
@@ -136,7 +149,7 @@ async function segmentsInForce(
   const current = segmentsPath(path);
   const staged = stagedPath(current);
   if (beginIndex === undefined || !(await disk.list(path)).includes('segments-staged')) return current;
-  return contentOf(await look(beginOf(staged, group, disk))) === beginIndex ? staged : current;
+  return contentOf(await look(isStagedLogCurrent(current, group, beginIndex, disk))) ? staged : current;
 }
 
 async function look<Content>(reading: Promise<Content | undefined>): Promise<Found<Content>> {

@@ -7,7 +7,7 @@ import {
   groupsPathOf,
   identityPath,
   type NodeIdentity,
-  readIdentity,
+  readCurrentIdentity,
   readKnownMembers,
   readPlan,
   setAsideFolders,
@@ -143,7 +143,7 @@ async function verifyNodeFiles(
     notes.push('a recovery or repair was interrupted: run "flotilla cluster recover" or "flotilla repair" again');
   const groupsPath = groupsPathOf(path);
   for (const name of (await listIfPresent(nodeDisk, groupsPath)) ?? [])
-    await new Tombstones(nodeDisk, groupsPath).load([name]).catch(note(join(groupsPath, name), 'replace'));
+    await new Tombstones(nodeDisk, groupsPath, identity).load([name]).catch(note(join(groupsPath, name), 'replace'));
   // Made anew from the log and from the next hellos.
   await readKnownMembers(nodeDisk, path).catch(note(join(path, 'known-members'), 'start'));
   return identity;
@@ -167,7 +167,7 @@ async function verifyJournal(
 }
 
 async function requireIdentity(path: string): Promise<NodeIdentity> {
-  const identity = await readIdentity(path);
+  const identity = await readCurrentIdentity(path);
   if (identity === undefined) throw new Error('missing');
   return identity;
 }

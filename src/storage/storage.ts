@@ -124,7 +124,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       clock,
       segmentBytes,
       machines,
-      tombstones: new Tombstones(disk, directory.groupsPath),
+      tombstones: new Tombstones(disk, directory.groupsPath, directory.identity),
       openDatabases: new OpenDatabaseCache(clock, fail, segmentBytes),
       tableReaders: new OpenDatabaseCache(clock, fail, segmentBytes, LIMITS.tableReaders),
       indexFiles: {
@@ -170,6 +170,9 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       await this.quarantine.moveAll(corrupt, journaled);
     });
     await this.notes.complete(names, this.groups());
+    await this.settings.tombstones.stamp();
+    // If a power failure undid a deletion from the previous run, the file would look like an outdated copy.
+    await this.settings.disk.syncDirectory(this.directory.groupsPath);
   }
 
   private async open(id: GroupId, journaled: JournaledRecords): Promise<void> {

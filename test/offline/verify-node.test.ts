@@ -235,9 +235,8 @@ test('a log that was rolled back behind its marker, and a hard state behind the 
   for (const name of ['marker', 'hard-state']) {
     const mixed = await copyOf(t, old);
     writeFileSync(join(mixed, group, name), readFileSync(join(dir, group, name)));
-    const { damages } = await verify(mixed);
-    if (name === 'marker') assert.match(damages[0]?.what ?? '', /missing|ends with record 5/);
-    else assert.deepEqual(damages, [], 'a later term than the log has harms nothing');
+    const damage = (await verify(mixed)).damages.find(({ file }) => file.includes(group));
+    assert.match(damage?.what ?? '', name === 'marker' ? /missing|ends with record 5/ : /outdated copy/);
   }
   writeFileSync(join(dir, group, 'hard-state'), readFileSync(join(old, group, 'hard-state')));
   assert.match((await verify(dir)).damages.at(-1)?.what ?? '', /older than the log's 4/);

@@ -1,12 +1,14 @@
-import { present } from '../../base/index.js';
-import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { olderCopyOf } from '../../storage/directory/index.js';
+import { join } from 'node:path';
+import { type GroupId, present } from '../../base/index.js';
+import { CLUSTER_GROUP } from '../../cluster/index.js';
+import { type CatalogueEntry, streamOf } from '../../machine/cluster/index.js';
+import { type Boots, groupIdsAmong, olderCopyOf } from '../../storage/directory/index.js';
 import { unlessDamaged } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { Tombstones } from '../../storage/log/index.js';
+import { lostReplicas, Tombstones } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../wire/index.js';
-import { contentOf } from '../group-view.js';
+import { contentOf, viewGroup } from '../group-view.js';
 import { withScratch } from '../held-node.js';
 import type { StoppedFolder } from '../new-cluster-membership.js';
 import { incarnationIn, type ReplicaCopy } from '../salvage/replica-copy.js';
@@ -24,7 +26,7 @@ export interface Inventory {
   readonly survey: Survey;
   /** The node's own group 0 is intact, is the most advanced one, and lists every stream. */
   readonly isCatalogueInPlace: boolean;
-  /** The journal and the tombstones. */
+  /** The journal and the tombstones are intact, and no files of a deleted replica have reappeared. */
   readonly areSharedFilesIntact: boolean;
   readonly streams: readonly InventoryStream[];
   readonly lostStreams: readonly LostStream[];
@@ -70,9 +72,21 @@ export async function takeInventory({ identity }: StoppedFolder, sources: Source
     else lostStreams.push({ stream: entry.name, actorIds: entry.placement?.replicas ?? [] });
   }
   const isCatalogueInPlace = survey.log !== undefined && !survey.hasUnlistedStreams && (await isInPlace(survey.log));
-  const tombstones = new Tombstones(nodeDisk, home.path).load(home.names).then(() => true);
-  const areSharedFilesIntact = (await unlessDamaged(tombstones)) === true && home.journal === 'intact';
+  const tombstones = new Tombstones(nodeDisk, home.path, identity).load(home.names).then(() => true);
+  const areSharedFilesIntact =
+    (await unlessDamaged(tombstones)) === true &&
+    home.journal === 'intact' &&
+    !(await hasRemnants(home, survey, identity));
   return { sources, home, survey, isCatalogueInPlace, areSharedFilesIntact, streams, lostStreams };
+}
+
+async function hasRemnants({ path, names }: ReplicaFolder, { state }: Survey, boots: Boots): Promise<boolean> {
+  const isDeleted = (group: GroupId): boolean => group !== CLUSTER_GROUP && streamOf(state, group) === undefined;
+  for (const group of groupIdsAmong(names).filter(isDeleted)) {
+    const { older } = await viewGroup(nodeDisk, join(path, String(group)), group, boots.stampedBoot);
+    if (older !== undefined) return true;
+  }
+  return lostReplicas(names).some(isDeleted);
 }
 
 const EMPTY_STREAM: Omit<InventoryStream, 'entry'> = {

@@ -6,14 +6,14 @@ import {
   lockDirectory,
   type NewClusterPlan,
   nodePathOf,
-  readIdentity,
+  readCurrentIdentity,
   removePlan,
   writeIdentity,
   writePlan,
 } from '../../storage/directory/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT, TwoSlotFile } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { segmentsPath } from '../../storage/log/index.js';
+import { type Marker, markerPath, segmentsPath } from '../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../storage/segment/index.js';
 import type { StoppedNodeAddress } from '../held-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../new-cluster-membership.js';
@@ -26,7 +26,7 @@ import { installStaged, stage } from './staging.js';
  * 1. Stage the replicas that must be copied or rebuilt. The node's data is still unchanged.
  * 2. Write the plan. From here on, the node refuses to start until the plan is complete.
  * 3. Install the staged replicas, and keep the replaced files in `replaced-N/`.
- * 4. Write the new incarnations into the segment headers.
+ * 4. Write the new incarnations into the markers and segment headers.
  * 5. Append a configuration with only this node to each log, which commits all earlier records.
  * 6. Write the cluster id into the identity, and remove the plan.
  *
@@ -46,7 +46,7 @@ export async function rebuild(
 ): Promise<string | undefined> {
   const replacedDirectory = await stage(node, inventory, cluster);
   const groups = [...cluster.incarnations].map(([group, incarnation]) => ({ group, incarnation }));
-  const plan = { clusterId: cluster.clusterId, groups };
+  const plan = { clusterId: cluster.clusterId, groups, boot: node.identity.bootCounter };
   await writePlan(node.disk, node.path, plan);
   await completePlan(node, plan);
   return replacedDirectory;
@@ -68,6 +68,8 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
 /** Does not open the log, because after an interruption its segments have two incarnations. */
 async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, incarnation: string): Promise<void> {
   const folder = join(groupsPathOf(path), String(group));
+  const marker = await TwoSlotFile.open<Marker>(disk, markerPath(folder));
+  await marker.writeBoth({ ...marker.current, incarnation }).finally(() => marker.close());
   // A crash during a snapshot or a segment repair leaves further folders of segments, which startup may install.
   const paths = (await disk.list(folder)).map((name) => join(folder, name));
   for (const segments of paths.filter((each) => each.startsWith(segmentsPath(folder)))) {
@@ -83,7 +85,7 @@ async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, i
 /** A node that quarantined all its data and is waiting to rejoin counts as a member of its former cluster. */
 export async function memberFolder({ dataDir, actor, disk = nodeDisk }: NodeOnDisk): Promise<StoppedFolder> {
   const path = nodePathOf(resolve(dataDir), actorId(actor));
-  const stored = await readIdentity(path, disk);
+  const stored = await readCurrentIdentity(path, disk);
   const clusterId = stored?.clusterId ?? stored?.predecessor?.clusterId;
   if (stored === undefined || clusterId === undefined)
     throw refused(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);

@@ -2,8 +2,15 @@ import { join } from 'node:path';
 import { type GroupId, logIndex } from '../../base/index.js';
 import { unlessDamaged } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { databasePath, readCheckpoint } from '../../storage/segment/index.js';
-import { decodeMembership, EMPTY_LOG_TAIL, type LogTail, type Membership, tailAfter } from '../../wire/index.js';
+import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../storage/segment/index.js';
+import {
+  decodeMembership,
+  EMPTY_LOG_TAIL,
+  isSamePlace,
+  type LogTail,
+  type Membership,
+  tailAfter,
+} from '../../wire/index.js';
 import { contentOf, type GroupView, viewGroup } from '../group-view.js';
 import { type FoundRecord, recordsInDatabase } from './found-records.js';
 import type { ReplicaFolder } from './replica-folder.js';
@@ -11,6 +18,7 @@ import type { ReplicaFolder } from './replica-folder.js';
 interface PlacedSegment {
   readonly directory: string;
   readonly before: LogTail;
+  readonly footer: ContentsSummary | undefined;
 }
 
 /** Where a log starts. The state is absent at index 0, and if its checkpoint is corrupt. */
@@ -103,6 +111,11 @@ export class ReplicaCopy {
     // These were truncated, and their replacement is unreadable.
     for (const [index, { record }] of records)
       if (index >= marker.index && record.term < marker.term) records.delete(index);
+    const { before, footer } = segment;
+    // So were these, but the database is a copy from before the truncation.
+    if (footer !== undefined && isSamePlace(footer.tail, this.segments[at + 1]?.before))
+      for (const [index, { record, isIntact }] of records)
+        if (isIntact && record.term !== termAt(index, before, footer.termStarts)) records.delete(index);
     this.loaded = { at, records };
     return records;
   }
@@ -115,11 +128,11 @@ export function incarnationIn({ segments = [] }: GroupView): string | undefined 
 
 async function placeSegments({ segments = [] }: GroupView): Promise<PlacedSegment[]> {
   const placed: PlacedSegment[] = [];
-  for (const { directory, header, isFirst } of segments) {
+  for (const { directory, header, footer, isFirst } of segments) {
     const before = contentOf(header)?.before ?? (await beforeFirstRecord(directory));
     // Retention had already dropped the earlier segments.
     if (isFirst) placed.length = 0;
-    if (before !== undefined) placed.push({ directory, before });
+    if (before !== undefined) placed.push({ directory, before, footer: contentOf(footer) });
   }
   return placed;
 }

@@ -1,7 +1,14 @@
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { type GroupId, invalidArgument } from '../../base/index.js';
-import { actorsIn, groupIdsAmong, groupsPathOf, readIdentity, setAsideFolders } from '../../storage/directory/index.js';
+import {
+  actorsIn,
+  groupIdsAmong,
+  groupsPathOf,
+  readCurrentIdentity,
+  readIdentity,
+  setAsideFolders,
+} from '../../storage/directory/index.js';
 import { unlessDamaged } from '../../storage/disk/index.js';
 import { isThere, nodeDisk } from '../../storage/level/index.js';
 import { readJournal, readJournalRemains } from '../../storage/log/index.js';
@@ -27,7 +34,7 @@ export async function openReplicaFolder(path: string): Promise<ReplicaFolder> {
   const names = (await isThere(path)) ? await nodeDisk.list(path) : [];
   const journaled = new Map<GroupId, FoundRecord[]>();
   const isCurrent = path === groupsPathOf(dirname(path));
-  const boots = isCurrent ? await unlessDamaged(readIdentity(dirname(path))) : undefined;
+  const boots = isCurrent ? await unlessDamaged(readCurrentIdentity(dirname(path))) : undefined;
   const intact = await unlessDamaged(readJournal(nodeDisk, path, boots));
   for (const [group, records] of intact ?? [])
     journaled.set(

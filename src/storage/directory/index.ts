@@ -1,4 +1,5 @@
 export * from './boot-stamps.js';
+export { readCurrentIdentity } from './current-identity.js';
 export { DirectoryGuard } from './directory-guard.js';
 export { lockDirectory, lockDirectoryForReading } from './directory-lock.js';
 export { KnownMembers, readKnownMembers } from './known-members.js';

@@ -20,6 +20,7 @@ import {
 } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 import { withStamps } from './boot-stamps.js';
+import { readCurrentIdentity } from './current-identity.js';
 import type { DirectoryGuard } from './directory-guard.js';
 import { type DirectoryLock, lockDirectory, lockFileIn } from './directory-lock.js';
 import { KnownMembers } from './known-members.js';
@@ -316,7 +317,7 @@ class LostPart extends FlotillaError {
 
 async function readSoundIdentity(path: string): Promise<NodeIdentity | undefined> {
   try {
-    return await readIdentity(path);
+    return await readCurrentIdentity(path);
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
     throw new LostPart(

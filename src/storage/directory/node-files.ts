@@ -2,12 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
 import { NodeKey } from '../../wire/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile, unlessDamaged } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
 /** Where a node's groups are. */
 export const groupsPathOf = (nodePath: string): string => join(nodePath, 'groups');
+export const hardStatePath = (replicaPath: string): string => join(replicaPath, 'hard-state');
 const planPath = (nodePath: string): string => join(nodePath, 'recovery');
 
 /** Whom a node was before its data was damaged, and by whom it is to be taken in again. */
@@ -96,10 +97,25 @@ export interface NewClusterPlan {
   /** The new cluster, 32 hexadecimal digits. */
   readonly clusterId: string;
   readonly groups: readonly { readonly group: GroupId; readonly incarnation: string }[];
+  /** The node's last boot. Releases before 0.3.0 omit it. */
+  readonly boot?: number;
 }
 
-/** Undefined where nothing of the kind is under way. */
+/** Returns undefined if no recovery is unfinished. Throws DATA_LOSS if the plan is corrupt or outdated. */
 export async function readPlan(disk: Disk, nodePath: string): Promise<NewClusterPlan | undefined> {
+  const plan = await readPlanFile(disk, nodePath);
+  if (plan?.boot === undefined) return plan;
+  // A node cannot start before its plan is complete. Running the plan again could split a cluster that has grown since.
+  const { bootCounter = 0 } = (await unlessDamaged(readIdentity(nodePath, disk))) ?? {};
+  if (bootCounter <= plan.boot) return plan;
+  throw new FlotillaError(
+    'DATA_LOSS',
+    `${planPath(nodePath)} is an outdated copy: the node has started since that recovery or repair. ` +
+      'Delete the file, unless a later recovery or repair was interrupted',
+  );
+}
+
+async function readPlanFile(disk: Disk, nodePath: string): Promise<NewClusterPlan | undefined> {
   try {
     return await readCheckedFile<NewClusterPlan>(disk, planPath(nodePath));
   } catch (error) {

@@ -29,7 +29,8 @@ export class TwoSlotFile<Content> {
   /** What each slot on disk must hold. */
   private readonly slots: [Slot<Content>, Slot<Content>];
   private opened: DiskFile | undefined;
-  private sequence: number;
+  /** Of the last write. Every release increases it. */
+  sequence: number;
   /** The slot that is on disk. It is not written again before the other one is, so a crash finds it whole. */
   private durable: SlotNumber;
   private unsyncedWrites = 0;
@@ -173,6 +174,8 @@ export class TwoSlotFile<Content> {
 export interface SlotsOnDisk<Content> {
   /** Of the newest valid slot; undefined where neither is valid. */
   readonly newest: Content | undefined;
+  /** Of that slot, or 0. */
+  readonly sequence: number;
   /** The slots that are not valid: 0, 1. */
   readonly damaged: readonly number[];
 }
@@ -183,7 +186,11 @@ export async function readSlots<Content>(disk: Disk, path: string): Promise<Slot
   if (bytes === undefined) return undefined;
   const slots = decodeSlots<Content>(path, bytes);
   const valid = slots.filter((slot) => slot !== undefined).sort((a, b) => b.sequence - a.sequence);
-  return { newest: valid[0]?.content, damaged: [0, 1].filter((number) => slots[number] === undefined) };
+  return {
+    newest: valid[0]?.content,
+    sequence: valid[0]?.sequence ?? 0,
+    damaged: [0, 1].filter((number) => slots[number] === undefined),
+  };
 }
 
 async function openExisting(disk: Disk, path: string): Promise<DiskFile> {

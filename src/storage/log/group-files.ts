@@ -2,12 +2,12 @@ import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
 import type { NewGroup } from '../../raft-group/index.js';
 import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
-import { type Boots, olderCopyOf } from '../directory/index.js';
-import { isDamage, isRemoved, TwoSlotFile } from '../disk/index.js';
+import { type Boots, hardStatePath, olderCopyOf } from '../directory/index.js';
+import { isDamage, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.js';
 import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
-import { HardStateFile } from './hard-state-file.js';
+import { HardStateFile, type StoredHardState } from './hard-state-file.js';
 import { JOURNAL_WITNESS, type JournaledRecords } from './journal-file.js';
 import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
@@ -44,7 +44,6 @@ export class OutdatedReplica extends FlotillaError {
 /** Where a group is made. */
 export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
 
-export const hardStatePath = (directory: string): string => join(directory, 'hard-state');
 export const markerPath = (directory: string): string => join(directory, 'marker');
 export const segmentsPath = (directory: string): string => join(directory, 'segments');
 
@@ -72,9 +71,10 @@ export async function createGroupFiles(
   await HardStateFile.create(disk, hardStatePath(unfinished), {
     ...hardState,
     boot,
+    markerSequence: 1,
     replica: newId ?? tombstone?.replica,
   });
-  const marker: Marker = { ...placeOf(EMPTY_LOG_TAIL), commitIndex: none, beginIndex: none, lastSequence: 1 };
+  const marker: Marker = { ...placeOf(EMPTY_LOG_TAIL), commitIndex: none, beginIndex: none, lastSequence: 1, boot };
   await TwoSlotFile.create(disk, markerPath(unfinished), marker);
   const segment = await Segment.begin(await prepareSegment(segmentsPath(unfinished), 1, settings), {
     ...identity,
@@ -99,6 +99,25 @@ export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: stri
 }
 
 /**
+ * Describes a marker that predates the start recorded in its hard state. Such a marker would vouch for segments of the
+ * same age, although records were acknowledged since.
+ */
+export function olderMarkerOf(
+  marker: SlotsOnDisk<Marker> | undefined,
+  { boot, markerSequence }: StoredHardState,
+): string | undefined {
+  if (marker?.newest === undefined || markerSequence === undefined) return undefined;
+  // The offline tools of older releases drop the marker's stamp without changing the hard state.
+  return olderCopyOf(marker.newest.boot ?? (marker.sequence < markerSequence ? -1 : boot), boot);
+}
+
+/** Describes segment headers that predate the recovery which gave the log its current incarnation. */
+export function otherIncarnationOf(marker: Marker, incarnation: string): string | undefined {
+  if (marker.incarnation === undefined || marker.incarnation === incarnation) return undefined;
+  return `an outdated copy: its incarnation is ${incarnation}, but the marker records ${marker.incarnation}`;
+}
+
+/**
  * Opens and verifies one group. Throws DATA_LOSS where it is not what this node has acknowledged. Told of this start,
  * and the last one that is known to have opened every group. What it lacks of `journaled` is appended.
  */
@@ -116,7 +135,10 @@ export async function openGroup(
   try {
     const hardState = await HardStateFile.open(disk, hardStatePath(directory));
     opened.push(hardState);
-    older = olderCopyOf(hardState.lastBoot, stampedBoot);
+    older = olderCopyOf(hardState.stored.boot, stampedBoot);
+    // Before the marker is opened, which advances its sequence, and before it decides which segments to delete.
+    const olderMarker = olderMarkerOf(await readSlots<Marker>(disk, markerPath(directory)), hardState.stored);
+    if (olderMarker !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath(directory)} is ${olderMarker}`);
     const marker = await TwoSlotFile.open<Marker>(disk, markerPath(directory));
     opened.push(marker);
     await recoverRebuild(segments, disk);
@@ -125,7 +147,9 @@ export async function openGroup(
     const log = new SegmentedLog(segments, group, found, settings);
     opened.push(log);
     const { segments: _, lastSequence, ...recovered } = found;
-    const { begin, tail } = recovered;
+    const { begin, tail, incarnation } = recovered;
+    const other = otherIncarnationOf(marker.current, incarnation);
+    if (other !== undefined) throw new FlotillaError('DATA_LOSS', `${segments} is ${other}`);
     if (tail.term > hardState.current.term)
       throw new FlotillaError(
         'DATA_LOSS',
@@ -134,13 +158,18 @@ export async function openGroup(
       );
     // Another vote than the one that it knows of may have left.
     if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${hardStatePath(directory)} is ${older}`);
-    await hardState.stamp(bootCounter);
     const commitIndex = logIndex(Math.max(begin.index, Math.min(marker.current.commitIndex, tail.index)));
     // What LevelDB recovered it has also made durable, so the marker may vouch for all of it before anyone relies on
     // it.
-    await marker.writeOlder({ ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence });
+    const boot = Math.max(bootCounter, hardState.stored.boot);
+    const advanced = { ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence, boot, incarnation };
+    if (boot > hardState.stored.boot) {
+      // Both slots come first, so that neither a crash nor one corrupt slot makes the marker look outdated.
+      await marker.writeBoth(advanced);
+      await hardState.stamp(boot, marker.sequence);
+    } else await marker.writeOlder(advanced);
     const state = (await log.checkpoints.recover(commitIndex)).encode();
-    const deletedLog = settings.tombstones.of(group, recovered.incarnation)?.lastEntry;
+    const deletedLog = settings.tombstones.of(group, incarnation)?.lastEntry;
     const { replica } = hardState;
     const optional = { ...(deletedLog && { deletedLog }), ...(replica !== undefined && { replica }) };
     const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...optional };

@@ -334,6 +334,14 @@ export class GroupStore implements StreamLog {
   private markerAt(place: LogPlace): Marker {
     assert(!this.isHolding, 'cannot write the marker while records are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
-    return { commitIndex, beginIndex: this.begin, lastSequence: this.log.lastSequence, ...placeOf(place) };
+    const { boot, incarnation } = this.marker.current;
+    return {
+      boot,
+      incarnation,
+      commitIndex,
+      beginIndex: this.begin,
+      lastSequence: this.log.lastSequence,
+      ...placeOf(place),
+    };
   }
 }

@@ -6,6 +6,8 @@ import { type Disk, TwoSlotFile } from '../disk/index.js';
 export interface StoredHardState extends HardState {
   /** The start of the node that opened it last, 0 before the first: tells an older copy of the file, put back. */
   readonly boot: number;
+  /** The slot sequence at which that start stamped the marker. Releases before 0.3.0 drop it when they start. */
+  readonly markerSequence?: number | undefined;
   /** The replica id. It is stored with the vote, so that a replica cannot lose one and keep the other. */
   readonly replica?: number | undefined;
 }
@@ -52,13 +54,13 @@ export class HardStateFile {
     return this.slots.current.replica;
   }
 
-  get lastBoot(): number {
-    return this.slots.current.boot;
+  get stored(): StoredHardState {
+    return this.slots.current;
   }
 
   /** Notes the start that has opened it now. Resolves when both copies are durable. */
-  async stamp(boot: number): Promise<void> {
-    if (boot > this.lastBoot) await this.slots.writeBoth({ boot, ...this.current, replica: this.replica });
+  async stamp(boot: number, markerSequence: number): Promise<void> {
+    await this.slots.writeBoth({ boot, markerSequence, ...this.current, replica: this.replica });
   }
 
   holds({ term: ofState, vote }: HardState): boolean {
@@ -74,7 +76,8 @@ export class HardStateFile {
       state.term > termNow || vote === undefined,
       `a second vote in term ${termNow}: cannot change the vote from ${vote} to ${state.vote ?? 'none'}`,
     );
-    await this.slots.writeBoth({ boot: this.lastBoot, ...state, replica: this.replica });
+    const { boot, markerSequence } = this.stored;
+    await this.slots.writeBoth({ boot, markerSequence, ...state, replica: this.replica });
   }
 
   reopen(): Promise<void> {

@@ -1,11 +1,12 @@
 export {
   createGroupFiles,
   type GroupSettings,
-  hardStatePath,
   isUnfinished,
   markerPath,
   OutdatedReplica,
+  olderMarkerOf,
   openGroup,
+  otherIncarnationOf,
   segmentsPath,
   tidyGroupsFolder,
   unfinishedPathOf,
@@ -27,6 +28,6 @@ export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './qua
 export { lostReplicas, ReplicaNotes } from './replica-notes.js';
 export { scrubRound } from './scrub-round.js';
 export { Scrubber } from './scrubber.js';
-export { beginOf, stagedPath } from './segment-swap.js';
+export { isStagedLogCurrent, stagedPath } from './segment-swap.js';
 export { Tombstones } from './tombstones.js';
 export { notStored, Writer } from './writer.js';

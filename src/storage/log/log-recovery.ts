@@ -33,6 +33,10 @@ export interface Marker extends LogPlace {
   readonly beginIndex: LogIndex;
   /** The greatest segment sequence ever used, so that none is used again. */
   readonly lastSequence: number;
+  /** The last start that opened the log. Releases before 0.3.0 drop this field and the next. */
+  readonly boot?: number | undefined;
+  /** Of the log. It reveals segment headers from before a recovery. */
+  readonly incarnation?: string | undefined;
 }
 
 /** A log as it was found: verified as far as a start needs it. */

@@ -9,6 +9,7 @@ import {
   readHeader,
   Segment,
   type SegmentHeader,
+  segmentName,
   segmentSequenceOf,
   writeCheckpoint,
 } from '../segment/index.js';
@@ -80,7 +81,7 @@ export async function recoverSwap(
   for (const name of names.filter(isRemoved)) await disk.remove(join(parent, name));
   if (!names.includes('segments-staged')) return;
   const staged = stagedPath(segmentsPath);
-  if ((await beginOf(staged, group, disk)) === beginIndex) {
+  if (await isStagedLogCurrent(segmentsPath, group, beginIndex, disk)) {
     await swapSegments(segmentsPath, disk);
   } else if (names.includes('segments')) {
     await disk.remove(staged);
@@ -92,12 +93,21 @@ export async function recoverSwap(
   }
 }
 
-/** Where a staged log begins; undefined where its making was interrupted. */
-export async function beginOf(staged: string, group: GroupId, disk: Disk): Promise<LogIndex | undefined> {
-  for (const name of await disk.list(staged)) {
-    const sequence = segmentSequenceOf(name);
-    const header = sequence === undefined ? undefined : await readHeader(disk, join(staged, name), group, sequence);
-    if (header !== undefined) return header.before.index;
-  }
-  return undefined;
+/** Whether the staged log is complete, is the one that the marker names, and has not been installed before. */
+export async function isStagedLogCurrent(
+  segmentsPath: string,
+  group: GroupId,
+  beginIndex: LogIndex,
+  disk: Disk,
+): Promise<boolean> {
+  const staged = stagedPath(segmentsPath);
+  const sequencesIn = async (path: string): Promise<number[]> =>
+    (await disk.list(path)).flatMap((name) => segmentSequenceOf(name) ?? []);
+  const [sequence] = await sequencesIn(staged);
+  if (sequence === undefined) return false;
+  const header = await readHeader(disk, join(staged, segmentName(sequence)), group, sequence);
+  if (header?.before.index !== beginIndex) return false;
+  // An old copy of the staged log starts at the same record as the log that grew from it.
+  const hasSegments = (await disk.list(dirname(segmentsPath))).includes('segments');
+  return !hasSegments || (await sequencesIn(segmentsPath)).every((each) => each < sequence);
 }

@@ -1,6 +1,6 @@
 export { type PreparedSegment, prepareSegment } from './prepared-segment.js';
 export { nothingBehind, POINT_READ_RECORDS, Segment, SegmentDamage } from './segment.js';
-export { type ContentsSummary, SegmentContents } from './segment-contents.js';
+export { type ContentsSummary, SegmentContents, termAt } from './segment-contents.js';
 export {
   type DatabaseSettings,
   type Healing,

@@ -1,4 +1,4 @@
-import type { Counter, LogIndex } from '../../base/index.js';
+import { type Counter, firstWhere, type LogIndex, type Term } from '../../base/index.js';
 import type { TermStart } from '../../raft/index.js';
 import { decodeMembership, type IndexedMembership, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
 
@@ -27,6 +27,11 @@ export interface ContentsSummary {
   /** Configurations set in this segment. */
   readonly memberships: readonly IndexedMembership[];
   readonly landmarks: readonly Landmark[];
+}
+
+/** The term of a record in the segment that starts after `before`. */
+export function termAt(index: number, before: LogTail, termStarts: readonly TermStart[]): Term {
+  return (termStarts[firstWhere(termStarts, (start) => start.index > index) - 1] ?? before).term;
 }
 
 /** The running summary of a segment that is being written or scanned. */

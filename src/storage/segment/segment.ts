@@ -13,7 +13,7 @@ import {
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { type DatabaseEntry, lacksDescriptors, removeDirectories } from '../disk/index.js';
 import type { PreparedSegment } from './prepared-segment.js';
-import { type ContentsSummary, type Landmark, SegmentContents } from './segment-contents.js';
+import { type ContentsSummary, type Landmark, SegmentContents, termAt } from './segment-contents.js';
 import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
 import {
   databasePath,
@@ -41,7 +41,7 @@ export function nothingBehind(records: readonly LogRecord[], error: unknown): []
 }
 
 /** What is known of a sealed segment without its footer, whose lists would fill the memory. */
-type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes'>;
+type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts'>;
 
 /**
  * Consecutive records of one group's log, in a LevelDB of their own. The
@@ -115,6 +115,10 @@ export class Segment {
 
   get tail(): LogTail {
     return this.contents.tail;
+  }
+
+  get termStarts(): Sealed['termStarts'] {
+    return this.contents.termStarts;
   }
 
   /** Bytes of records that were written to it. */
@@ -356,6 +360,9 @@ export class Segment {
     if (record.index !== index) throw this.damage(index, `found record ${record.index} instead`);
     if (before !== undefined && !follows(before, record))
       throw this.damage(index, 'it does not continue the record before it');
+    // A database from before a truncation holds a valid chain of other records, and only their terms differ.
+    if (this.isSealed && record.term !== termAt(index, this.before, this.termStarts))
+      throw this.damage(index, `its term ${record.term} does not match the footer: the database is an outdated copy`);
     return record;
   }
 
@@ -378,8 +385,8 @@ export class Segment {
 /** A read of up to this many records does not open a sealed segment's database. */
 export const POINT_READ_RECORDS = 4;
 
-function sealedOf({ tail, bytes, eventBytes }: Sealed): Sealed {
-  return { tail, bytes, eventBytes };
+function sealedOf({ tail, bytes, eventBytes, termStarts }: Sealed): Sealed {
+  return { tail, bytes, eventBytes, termStarts };
 }
 
 /** A search reads this much at a time: what lies between two landmarks fits, unless one record is larger. */

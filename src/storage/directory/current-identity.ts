@@ -1,0 +1,47 @@
+import { join } from 'node:path';
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure, unlessDamaged } from '../disk/index.js';
+import { nodeDisk } from '../level/index.js';
+import { olderCopyOf } from './boot-stamps.js';
+import { readKnownMembers } from './known-members.js';
+import {
+  groupIdsAmong,
+  groupsPathOf,
+  hardStatePath,
+  identityPath,
+  type NodeIdentity,
+  readIdentity,
+  startedAgain,
+} from './node-files.js';
+
+/**
+ * Reads the identity, and advances an outdated copy to the last boot in the hard states. Otherwise boot numbers would
+ * repeat, and other outdated files would pass. Throws DATA_LOSS if the file is corrupt, or if it is outdated and the
+ * node has since become another instance or joined another cluster.
+ */
+export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDisk): Promise<NodeIdentity | undefined> {
+  const found = await readIdentity(nodePath, disk);
+  if (found?.clusterId === undefined) return found;
+  const lastBoot = await lastStampIn(disk, groupsPathOf(nodePath));
+  const older = olderCopyOf(found.bootCounter, lastBoot);
+  if (older === undefined) return found;
+  const known = await unlessDamaged(readKnownMembers(disk, nodePath));
+  if (known !== undefined && (known.clusterId !== found.clusterId || known.self.instance !== found.instance))
+    throw new FlotillaError('DATA_LOSS', `${identityPath(nodePath)} is ${older}`);
+  const { trackedBoot: _, ...untracked } = found;
+  // The forgotten boots get new ids, so that peers still notice the rollback.
+  let identity = { ...untracked, bootCounter: Math.max(found.bootCounter, lastBoot - LIMITS.bootsRemembered) };
+  while (identity.bootCounter < lastBoot) identity = startedAgain(identity);
+  return { ...identity, stampedBoot: lastBoot };
+}
+
+/** Corrupt files are skipped here, and reported when their Raft groups are opened. */
+async function lastStampIn(disk: Disk, groupsPath: string): Promise<number> {
+  let last = 0;
+  for (const group of groupIdsAmong((await listIfPresent(disk, groupsPath)) ?? [])) {
+    const path = hardStatePath(join(groupsPath, String(group)));
+    const slots = await readSlots<{ readonly boot: number }>(disk, path).catch(rethrowEnvironmentFailure);
+    last = Math.max(last, slots?.newest?.boot ?? 0);
+  }
+  return last;
+}
