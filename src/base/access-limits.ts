@@ -1,47 +1,47 @@
-/** Bounds on who may call, and on how they prove who they are; part of LIMITS. */
+/** Limits of authentication and authorization. They are part of `LIMITS`. */
 export const ACCESS_LIMITS = {
-  /** Keys of a cluster that a node takes at once: one, and another while it is changed. */
+  /** Cluster keys that a node accepts at once: the current one, and a second during rotation. */
   clusterKeys: 2,
   /** How often a node renews its certificates. */
   certificateRenewalMs: 24 * 60 * 60 * 1000,
-  /** API keys of a cluster, and as many users; permissions of each, and streams or namespaces of one of these. */
+  /** API keys (and users) per cluster, permissions per account, and streams or namespaces per permission. */
   accounts: 1000,
   permissions: 16,
   permissionTerms: 16,
   accountNameLength: 50,
-  /** How long the secret of an API key or a webhook stays good beside its successor: by default, and at most. */
+  /** Default and maximum time for which an API key's or webhook's old secret stays valid after rotation. */
   secretOverlapMs: 24 * 60 * 60 * 1000,
   secretOverlapMsMax: 30 * 24 * 60 * 60 * 1000,
-  /** So many earlier secrets of an API key may be good. */
+  /** Old secrets of one API key that may be valid at once. */
   previousSecrets: 4,
-  /** Characters of a password, at least and at most. */
+  /** Minimum and maximum password length, in characters. */
   passwordLengthMin: 8,
   passwordLength: 256,
-  /** So many log-ins from one address may fail in each minute; so many addresses are remembered. */
+  /** Failed logins allowed per address and minute, and the number of addresses tracked. */
   failedLogIns: 10,
   logInAddresses: 10_000,
-  /** A token travels in a header, beside others. */
+  /** A token must fit in the request headers, along with the other headers. */
   tokenLength: 4096,
-  /** How long a call may outlast its token where the node's clock was put forward. */
+  /** How long a call may outlive its token if the node's clock jumps forward. */
   expiryCheckMs: 60_000,
-  /** What --max-token-age may be set to. */
+  /** The allowed range of --max-token-age. */
   tokenMsMin: 1_000,
   tokenMsMax: 365 * 24 * 60 * 60 * 1000,
-  /** Calls under way of one API key or user, with its tokens: three quarters of all that there may be. */
+  /** Calls in flight per API key or user, including its tokens: three quarters of the node's limit. */
   callsPerPrincipal: 3072,
-  /** Log-ins under way, over gRPC and as many over HTTP: anybody can begin one, and never end it. */
+  /** Unauthenticated logins in flight, per transport. Anyone can start one and never finish it. */
   callsOfNobody: 48,
   callsOfNobodyPerAddress: 32,
-  /** How long one of them may take; most of it is waiting for others. */
+  /** The timeout of a login. Most of the time is spent queued behind other logins. */
   logInMs: 30_000,
-  /** Servers that --cors-origin may name. */
+  /** Origins that --cors-origin may list. */
   corsOrigins: 64,
-  /** Rate limits of a node, and of an API key or a user. */
+  /** Rate limits per node, API key or user. */
   rateLimits: 32,
-  /** Of callers that were there last a node knows how much they have left. */
+  /** Token buckets that a node keeps, for the most recent callers. */
   rateBuckets: 10_000,
-  /** Who has used up a rate limit is told to wait for so long at least, and then has some of it at once. */
+  /** The minimum retry delay for a rate-limited caller, so that its bucket has refilled a little when it returns. */
   rateLimitWaitMsMin: 250,
-  /** Kinds of refused calls of which a node knows that its log has told them. */
+  /** Distinct call rejections that a node remembers, to avoid logging them again. */
   rememberedRefusals: 1024,
 } as const;

@@ -1,4 +1,6 @@
-/** Position of the first value for which `holds`, which is false for the first ones and true from some on. */
+/**
+ * Returns the index of the first value that satisfies `holds`, which must be false for a prefix and true for the rest.
+ */
 export function firstWhere<Value>(values: ArrayLike<Value>, holds: (value: Value) => boolean): number {
   let low = 0;
   let high = values.length;

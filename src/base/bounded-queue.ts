@@ -1,6 +1,6 @@
 import { assert } from './assert.js';
 
-/** First in, first out, with a bound: `push` refuses what is beyond it, so that the caller can tell its own. */
+/** A FIFO queue with a fixed capacity. `push` fails when it is full, so that the caller can apply backpressure. */
 export class BoundedQueue<T> {
   readonly capacity: number;
   private readonly items: (T | undefined)[] = [];
@@ -15,7 +15,7 @@ export class BoundedQueue<T> {
     return this.items.length - this.head;
   }
 
-  /** False, and nothing changed, where the queue is full. */
+  /** Returns false and changes nothing if the queue is full. */
   push(item: T): boolean {
     if (this.length >= this.capacity) return false;
     this.items.push(item);
@@ -26,7 +26,7 @@ export class BoundedQueue<T> {
     return this.items[this.head];
   }
 
-  /** The item that so many others are before. */
+  /** Returns the item at this offset from the head. */
   at(position: number): T | undefined {
     return this.items[this.head + position];
   }
@@ -36,7 +36,7 @@ export class BoundedQueue<T> {
     const item = this.items[this.head];
     this.items[this.head] = undefined;
     this.head++;
-    // Moving the rest is paid for by the shifts before it: amortised constant.
+    // Compacting only when half of the array is consumed keeps `shift` amortized O(1).
     if (this.head >= 64 && this.head * 2 >= this.items.length) {
       this.items.splice(0, this.head);
       this.head = 0;
@@ -44,7 +44,7 @@ export class BoundedQueue<T> {
     return item;
   }
 
-  /** Takes everything out, oldest first. */
+  /** Removes and returns all items, oldest first. */
   drain(): T[] {
     const rest = this.items.slice(this.head) as T[];
     this.items.length = 0;

@@ -1,13 +1,12 @@
-/** Something that holds bytes of a budget and can be made to let go of all of them. */
+/** A holder of budgeted bytes that can be forced to release them. */
 export interface Evictable {
-  /** Gives its bytes back before this returns, and is no longer listed. */
+  /** Must release its bytes and unlist itself before returning. */
   evict(): void;
 }
 
 /**
- * How many bytes may be held at once, of a part and of the whole: a budget may have a parent, whose bytes its own are.
- * Where more would be held than may be, whatever has been listed longest lets go first: what makes progress is young,
- * what only occupies memory is old.
+ * Limits the bytes held at once. Bytes also count against the parent budget, if any. Above the limit, the oldest listed
+ * holder is evicted first, because a holder that makes progress does not stay listed for long.
  */
 export class ByteBudget {
   private readonly limitBytes: number;
@@ -25,10 +24,12 @@ export class ByteBudget {
     return this.held;
   }
 
-  /** False where more is held than may be, though all that is listed has let go; then the bytes are held even so. */
+  /**
+   * Returns false if the limit is still exceeded after evicting every listed holder. The bytes are charged either way.
+   */
   take(bytes: number): boolean {
     this.held += bytes;
-    // This part comes before the whole: a holder within a part that is over its limit lets go before holders elsewhere.
+    // Evict locally first, so that holders of an exceeded child budget go before those of its siblings.
     const fits = this.makeRoom();
     return (this.parent?.take(bytes) ?? true) && fits;
   }
@@ -38,7 +39,7 @@ export class ByteBudget {
     this.parent?.give(bytes);
   }
 
-  /** From now on this may be made to let go; it keeps its place where it is listed already. */
+  /** Makes `holder` evictable. If it is already listed, it keeps its position. */
   list(holder: Evictable): void {
     this.evictable.add(holder);
     this.parent?.list(holder);

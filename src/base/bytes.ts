@@ -1,13 +1,13 @@
 import { assert } from './assert.js';
 
-/** Bytes with a DataView over exactly them. */
+/** Returns a DataView over exactly these bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 const TWO_POW_32 = 2 ** 32;
 
-/** Little-endian unsigned 64 bits; only values that a number holds exactly. */
+/** Writes a little-endian uint64. The value must be a non-negative safe integer. */
 export function writeUint64(view: DataView, offset: number, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) assert(false, `not an unsigned safe integer: ${value}`);
   view.setUint32(offset, value >>> 0, true);
@@ -22,7 +22,7 @@ export function readUint64(view: DataView, offset: number): number {
   return high === 0 ? low : low + high * TWO_POW_32;
 }
 
-/** ASCII text, such as JSON of numbers and names of ours, where nothing else is at hand to encode it. */
+/** Encodes ASCII text, such as internal JSON of numbers and names, in code that has no `TextEncoder`. */
 export function asciiBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) {
@@ -41,10 +41,10 @@ export function asciiText(bytes: Uint8Array): string {
   return text;
 }
 
-/** So many arguments may be given to a function on every stack. */
+/** An argument count that is safe to spread without overflowing the stack. */
 const ASCII_CHUNK = 8192;
 
-/** Bytes that grow at their end. Whole numbers take as many bytes as they need (LEB128), others are little-endian. */
+/** A growable byte buffer. Varints are LEB128, and fixed-width integers are little-endian. */
 export class ByteSink {
   private buffer: Uint8Array<ArrayBuffer>;
   private end = 0;
@@ -53,7 +53,7 @@ export class ByteSink {
     this.buffer = new Uint8Array(capacityBytes);
   }
 
-  /** A view of what was written, which holds until more is. */
+  /** A view of the content, valid until the next write. */
   get bytes(): Uint8Array<ArrayBuffer> {
     return this.buffer.subarray(0, this.end);
   }
@@ -62,12 +62,11 @@ export class ByteSink {
     return this.end;
   }
 
-  /** What is written next stands at the beginning. */
   clear(): void {
     this.end = 0;
   }
 
-  /** A view of what was written from `start` on. */
+  /** Returns a view of the content from offset `start`. */
   from(start: number): Uint8Array {
     return new Uint8Array(this.buffer.buffer, Math.min(start, this.end), Math.max(0, this.end - start));
   }
@@ -111,7 +110,7 @@ export class ByteSink {
     this.end = end + 4;
   }
 
-  /** A whole number of up to 53 bits. */
+  /** Writes an unsigned integer of up to 53 bits. */
   varint(value: number): void {
     this.reserve(8);
     const { buffer } = this;
@@ -122,7 +121,7 @@ export class ByteSink {
       return;
     }
     assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, 'value is outside the range of unsigned safe integers');
-    // Two integers, because V8 takes ten times as long over one of 53 bits.
+    // Split into two 32-bit integers, because V8 is ten times slower with one 53-bit number.
     let low = value >>> 0;
     let high = (value - low) / 2 ** 32;
     for (; high > 0; high >>>= 7) {
@@ -134,7 +133,7 @@ export class ByteSink {
     this.end = end;
   }
 
-  /** Content behind its length. */
+  /** Writes `content` with a length prefix. */
   prefixed(content: Uint8Array): void {
     this.varint(content.byteLength);
     this.reserve(content.byteLength);
@@ -153,7 +152,7 @@ export class ByteSink {
   }
 }
 
-/** Reads what a {@link ByteSink} wrote. Its checksum has been verified, so reading past the end is a defect. */
+/** Reads the output of a {@link ByteSink}. The checksum is already verified, so reading past the end is a bug. */
 export class ByteSource {
   private readonly bytes: Uint8Array;
   private at: number;
@@ -179,7 +178,7 @@ export class ByteSource {
   varint(): number {
     const first = this.byte();
     if (first < 0x80) return first;
-    // In integers as far as their bits reach: that is where most numbers end.
+    // Use integer arithmetic for the first 28 bits, which is enough for most values.
     let low = first & 0x7f;
     for (let shift = 7; shift < 28; shift += 7) {
       const byte = this.byte();
@@ -194,7 +193,7 @@ export class ByteSource {
     }
   }
 
-  /** A view, no copy. */
+  /** Reads length-prefixed bytes. Returns a view, not a copy. */
   prefixed(): Uint8Array {
     const length = this.varint();
     return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.skip(length), length);

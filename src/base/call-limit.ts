@@ -1,11 +1,10 @@
 /**
- * Calls of all connections, of which there are at most so many: each takes memory, also one that says nothing. Where
- * there are too many, the connection with most of them gets no further one, and is closed where another has a call to
- * make.
+ * Limits the calls across all connections, since even an idle call uses memory. At the limit, a new call on the busiest
+ * connection is rejected, and a new call on any other connection closes the busiest one.
  */
 export class CallLimit<Connection extends { destroy(): void }> {
   private readonly max: number;
-  /** By connection; none is there without a call. */
+  /** The number of calls per connection. Connections without calls have no entry. */
   private readonly calls = new Map<Connection, number>();
   private sum = 0;
 
@@ -13,7 +12,7 @@ export class CallLimit<Connection extends { destroy(): void }> {
     this.max = max;
   }
 
-  /** False where the connection may not make the call; it counts until it has ended even so. */
+  /** Returns false if the call must be rejected. It still counts until `end` is called. */
   begin(connection: Connection): boolean {
     const own = (this.calls.get(connection) ?? 0) + 1;
     this.calls.set(connection, own);
@@ -22,13 +21,13 @@ export class CallLimit<Connection extends { destroy(): void }> {
     let [busiest, most] = [connection, own];
     for (const [other, calls] of this.calls) if (calls > most) [busiest, most] = [other, calls];
     if (busiest === connection) return false;
-    // Now: the system tells of the end of a connection only after more calls may have come.
+    // Release its calls now, because more may arrive before the system reports that the connection has closed.
     this.closed(busiest);
     busiest.destroy();
     return true;
   }
 
-  /** True where the connection has no other one. */
+  /** Returns true if this was the connection's last call. */
   end(connection: Connection): boolean {
     const calls = this.calls.get(connection);
     if (calls === undefined) return false;

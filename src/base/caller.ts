@@ -1,11 +1,11 @@
 import type { ActorId } from './identifiers.js';
 
-/** What a caller may be allowed to do, on streams and on namespaces. */
+/** The actions that a permission can allow on streams and namespaces. */
 export const ACTIONS = ['append', 'read', 'consume', 'manage', 'admin', 'monitor'] as const;
 
 export type Action = (typeof ACTIONS)[number];
 
-/** Sets of actions that have a name. */
+/** Named sets of actions. */
 export const ROLES = {
   admin: ACTIONS,
   producer: ['append'],
@@ -15,10 +15,10 @@ export const ROLES = {
 
 export type Role = keyof typeof ROLES;
 
-/** What may be named where a permission is granted. */
+/** The names that are accepted when granting a permission. */
 export const ACTIONS_AND_ROLES = [...new Set([...ACTIONS, ...(Object.keys(ROLES) as Role[])])];
 
-/** The actions that some actions and roles stand for. */
+/** Expands a list of action and role names into actions. */
 export function actionsIn(names: readonly string[]): Action[] {
   const named = names.flatMap((name): readonly string[] => (Object.hasOwn(ROLES, name) ? ROLES[name as Role] : [name]));
   return ACTIONS.filter((action) => named.includes(action));
@@ -54,30 +54,30 @@ export function knownPermission(
   return groups.length === 0 ? { actions, streams, namespaces } : { actions, streams, namespaces, groups };
 }
 
-/** An API key or a user, for which tokens can be made. */
+/** An API key or a user. Tokens are issued for accounts. */
 export interface Account {
   readonly kind: 'key' | 'user';
   readonly name: string;
-  /** Another one after each change of its secret, and for another account that is given the name later. */
+  /** Changes when the secret changes, and differs for a later account with the same name. */
   readonly fingerprint: string;
 }
 
-/** So many calls of a kind in a second, a minute or an hour; of `append` so many events. */
+/** The allowed calls of one action per second, minute or hour. For `append`, it counts events. */
 export interface RateLimit {
   readonly action: Action;
   readonly amount: number;
   readonly per: 's' | 'm' | 'h';
-  /** All callers share it; absent: each has it. */
+  /** If set, all callers share the limit. Otherwise it applies to each caller. */
   readonly isGlobal?: true;
 }
 
-/** Counts what a call does against the rate limits of its caller. Both throw TOO_MANY_REQUESTS. */
+/** Charges a call against its caller's rate limits. `call` and `events` throw TOO_MANY_REQUESTS. */
 export interface CallMeter {
-  /** Once for each call, however often that is authorized. */
+  /** Charges the call once, even if it is authorized several times. */
   call(action: Action): void;
-  /** Below zero: so many that were counted count no more. */
+  /** Charges events. A negative count refunds them. */
   events(count: number): void;
-  /** For another call of the same caller. */
+  /** Returns a meter for another call by the same caller. */
   again(): CallMeter;
 }
 
@@ -102,7 +102,7 @@ export interface Caller {
   readonly via?: ActorId;
 }
 
-/** Who calls where the caller is gone, or was not let in. */
+/** The unauthenticated caller, which has no permissions. */
 export const NOBODY: Caller = { principal: 'nobody', permissions: [] };
 
 /** Returns a caller with all permissions. In a cluster without a key, every caller is unrestricted. */

@@ -13,7 +13,7 @@ export class ConnectionLimit<Connection extends LimitedConnection> {
   /** The number of calls in progress on each open connection. */
   private readonly calls = new Map<Connection, number>();
   private readonly silent = new Set<Connection>();
-  /** These have sent something, but no call was accepted yet. */
+  /** Connections that have sent data but have had no call accepted yet. */
   private readonly greeted = new Set<Connection>();
   private readonly served = new Set<Connection>();
   private readonly queues = [this.silent, this.greeted, this.served];

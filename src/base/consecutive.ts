@@ -1,4 +1,4 @@
-/** `count` numbers from `first` on. `Array.from` with a length takes ten times as long. */
+/** Returns `count` consecutive numbers starting at `first`. `Array.from` with a length is ten times slower. */
 export function consecutive(first: number, count: number): number[] {
   const numbers: number[] = [];
   while (numbers.length < count) numbers.push(first + numbers.length);

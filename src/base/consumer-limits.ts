@@ -15,6 +15,6 @@ export const CONSUMER_LIMITS = {
   backlogReads: 4,
   /** How long `close()` waits for running handlers by default. */
   workerCloseMs: 2000,
-  /** How long a stopping worker waits for the leader to confirm its last answers. */
+  /** How long a stopping worker waits for the leader to confirm its last acks and nacks. */
   workerLeaveMs: 5000,
 } as const;

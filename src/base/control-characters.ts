@@ -1,4 +1,4 @@
-/** C0, DEL and C1, which steer a terminal, and the characters that reorder the text around them. */
+/** C0, DEL and C1 codes, which control terminals, and bidirectional controls, which reorder text. */
 const CONTROLS = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 export function hasControls(text: string): boolean {

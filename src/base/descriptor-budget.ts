@@ -4,7 +4,7 @@ import { LIMITS } from './limits.js';
 export interface DescriptorBudget {
   /** The limit of open files from which the shares were derived. */
   readonly limit: number;
-  /** Open segment databases. As many replicas may have their hard state and marker open. */
+  /** Open segment databases. The same number of replicas may have their hard state and marker open. */
   readonly databases: number;
   readonly indexFiles: number;
   /** Worker threads. The first one uses reserved descriptors. */

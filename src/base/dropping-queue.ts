@@ -1,6 +1,6 @@
 import { BoundedQueue } from './bounded-queue.js';
 
-/** First in, first out, with a bound of bytes: what is too much pushes out the oldest. The newest is always kept. */
+/** A FIFO queue with a byte limit, which drops its oldest items on overflow. The newest item is always kept. */
 export class DroppingQueue<T> {
   private readonly bytesMax: number;
   private readonly held = new BoundedQueue<{ readonly item: T; readonly bytes: number }>(Number.POSITIVE_INFINITY);
@@ -14,7 +14,7 @@ export class DroppingQueue<T> {
     return this.held.length === 0;
   }
 
-  /** Returns what had to give way, oldest first. */
+  /** Returns the dropped items, oldest first. */
   push(item: T, bytes: number): T[] {
     const dropped: T[] = [];
     this.bytes += bytes;
@@ -28,7 +28,7 @@ export class DroppingQueue<T> {
     return dropped;
   }
 
-  /** Takes everything out, oldest first. */
+  /** Removes and returns all items, oldest first. */
   drain(): T[] {
     this.bytes = 0;
     return this.held.drain().map(({ item }) => item);

@@ -1,17 +1,17 @@
-/** Nothing says that the same call may succeed later. */
+/** A failure that is not expected to succeed on retry. */
 const REFUSED = { exit: 1, retryable: false } as const;
-/** Certainly not done, and the same call may succeed later. */
+/** The call had no effect, and a retry may succeed. */
 const UNAVAILABLE = { grpc: 'UNAVAILABLE', http: 503, exit: 1, retryable: true } as const;
-/** A bound is reached, for now. */
+/** A limit is temporarily exhausted. */
 const EXHAUSTED = { grpc: 'RESOURCE_EXHAUSTED', exit: 1, retryable: true } as const;
-/** What became of the call can't be told. */
+/** The outcome of the call is unknown. */
 const UNKNOWN = { http: 504, exit: 4, retryable: false, uncertain: true } as const;
-/** Something is not as the call needs it to be. */
+/** The system is not in the state that the call requires. */
 const FAILED_PRECONDITION = { ...REFUSED, grpc: 'FAILED_PRECONDITION', http: 409 } as const;
 
 /**
- * Every error from a node or the client has one of these codes. They are a contract (docs/reference/errors.md lists
- * them; a test holds it to this table).
+ * The codes of all errors from a node or the client. They are a public contract, and a test checks that
+ * docs/reference/errors.md matches this table.
  */
 export const ERRORS = {
   INVALID_ARGUMENT: {
@@ -200,14 +200,14 @@ export const ERRORS = {
 } as const satisfies Record<string, ErrorRow>;
 
 interface ErrorRow {
-  /** Name of the gRPC status. */
+  /** The name of the gRPC status. */
   readonly grpc: string;
   readonly http: number;
-  /** Exit code of the command line. */
+  /** The exit code of the CLI. */
   readonly exit: number;
-  /** Whether the same call may succeed later and can't have had an effect now. */
+  /** Whether the call had no effect and a retry may succeed. */
   readonly retryable: boolean;
-  /** Whether the call had an effect is open: a read is made again elsewhere, a batch may be there twice. */
+  /** Set if the call may have taken effect. A read can be retried on another node, but a batch could be duplicated. */
   readonly uncertain?: true;
   readonly meaning: string;
 }
@@ -226,7 +226,7 @@ export class FlotillaError extends Error {
   readonly leader: string | undefined;
   /** The minimum time to wait before retrying, if known. */
   readonly retryAfterMs: number | undefined;
-  /** Present if the call had no effect, although its code alone would leave that open. */
+  /** Set if the call is known to have had no effect, even though its code is an uncertain one. */
   declare readonly hadNoEffect?: true;
 
   constructor(
@@ -265,17 +265,17 @@ export class FlotillaError extends Error {
   }
 }
 
-/** The refusal of what a caller wrote: `message` begins with the field. */
+/** Creates an INVALID_ARGUMENT error. `message` must start with the name of the field. */
 export function invalidArgument(message: string, options?: { readonly cause?: unknown }): FlotillaError {
   return new FlotillaError('INVALID_ARGUMENT', message, options);
 }
 
-/** Whatever was thrown, as one of our errors; what is none of them is a defect. */
+/** Converts a thrown value to a {@link FlotillaError}. Anything else is a bug and becomes INTERNAL. */
 export function toFlotillaError(error: unknown): FlotillaError {
   return error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', messageOf(error), { cause: error });
 }
 
-/** The message of whatever was thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error);
 }

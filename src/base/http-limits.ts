@@ -1,49 +1,49 @@
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
-/** What the HTTP port takes: a part of `LIMITS`, for its readers. */
+/** Limits of the HTTP API. They are part of `LIMITS`. */
 export const HTTP_LIMITS = {
   /** Requests in progress, by kind. A low limit of open files reduces them: see `descriptorBudget`. */
   httpEventStreams: 1536,
   httpWebSockets: 1536,
   httpCalls: 192,
-  /** What callers have not yet taken of all answers. */
+  /** Response bytes that callers have not read yet, across all requests. */
   httpUnsentBytes: 32 * MiB,
-  /** Requests that a connection has sent without waiting for the answers to those before … */
+  /** Pipelined requests per connection. */
   httpPipelinedRequests: 100,
-  /** … and all connections together. */
+  /** Pipelined requests across all connections. */
   httpWaitingRequests: 2048,
   httpHeaderBytes: 8 * KiB,
-  /** How long a request's head may take to arrive … */
+  /** The timeout for receiving a request's headers. */
   httpHeadersTimeoutMs: 5_000,
-  /** … and a body that is held as a whole. */
+  /** The timeout for receiving a body that is buffered whole. */
   httpBodyMs: 60_000,
-  /** How long a call may wait for events of a group. */
+  /** How long a pull may wait for events from a consumer group. */
   httpPullMs: 20_000,
-  /** A connection on which nothing moves is closed after this time; longer than a usual scrape interval. */
+  /** An idle connection is closed after this time, which is longer than a typical scrape interval. */
   httpIdleMs: 65_000,
-  /** How often a stream of events says that it is alive. */
+  /** The heartbeat interval of a server-sent event stream. */
   httpHeartbeatMs: 15_000,
-  /** One event as JSON: nothing can interrupt JSON.parse … */
+  /** One JSON event. Limited because `JSON.parse` blocks the event loop. */
   httpEventBytes: 2 * MiB,
-  /** … and a batch of them, which is packed in one go as well. */
+  /** One batch of JSON events, which is also encoded without yielding. */
   httpBatchBytes: 4 * MiB,
   httpBatchEvents: 8192,
-  /** The JSON of settings and permissions. */
+  /** A JSON body with settings or permissions. */
   httpSettingsBytes: 512 * KiB,
-  /** A message over a websocket: each connection may hold one that has not arrived whole. */
+  /** One WebSocket message. Each connection may buffer one incomplete message. */
   socketMessageBytes: 256 * KiB,
-  /** What a websocket may follow at a time. */
+  /** Concurrent subscriptions per WebSocket. */
   socketSubscriptions: 8,
-  /** How long one may be open before it is said who has opened it. */
+  /** How long a WebSocket may stay open without authenticating. */
   socketLoginMs: 10_000,
-  /** What a node holds of the bodies of all requests, and of the events that it has made of them … */
+  /** The node's memory budget for request bodies and the events parsed from them. */
   httpBodiesBytes: 32 * MiB,
-  /** … beside bodies of up to this size, which never wait … */
+  /** Bodies up to this size never wait for that budget. */
   httpSmallBodyBytes: 32 * KiB,
-  /** … and so many of any size. */
+  /** Bodies of any size that may exceed that budget at once. */
   httpOverdrafts: 3,
-  /** Events of one page: where nobody says how many, and at most. */
+  /** Default and maximum number of events per page. */
   httpPageEvents: 100,
   httpPageEventsMax: 1000,
   /** Namespaces that one request for a level of the namespace tree counts. */

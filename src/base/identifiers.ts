@@ -1,21 +1,21 @@
 declare const brand: unique symbol;
 
-/** A number or string that the compiler keeps apart from others of its kind. */
+/** A branded number or string, which the compiler does not allow to be mixed with other brands. */
 export type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 
-/** A node of the cluster: 1..65535. */
+/** Identifies a node in its cluster: 1..65535. */
 export type ActorId = Brand<number, 'ActorId'>;
 
-/** Raft's term: 0 before the first election, then growing. */
+/** A Raft term. It is 0 before the first election. */
 export type Term = Brand<number, 'Term'>;
 
-/** A position in one Raft group's log: the first entry has index 1; 0 stands before it. */
+/** A position in a Raft group's log. The first entry has index 1, and 0 is the position before it. */
 export type LogIndex = Brand<number, 'LogIndex'>;
 
-/** A Raft group; each stream is one. Never used again after its stream is deleted. */
+/** Identifies a Raft group, one per stream. Never reused after its stream is deleted. */
 export type GroupId = Brand<number, 'GroupId'>;
 
-/** An event's counter: 1, 2, 3 … in the stream's order, without gaps. */
+/** An event's sequence number in its stream: 1, 2, 3 and so on, without gaps. */
 export type Counter = Brand<number, 'Counter'>;
 
 export const actorId = (value: number): ActorId => value as ActorId;
@@ -24,20 +24,20 @@ export const logIndex = (value: number): LogIndex => value as LogIndex;
 export const groupId = (value: number): GroupId => value as GroupId;
 export const counter = (value: number): Counter => value as Counter;
 
-/** A record, or the place behind one. */
+/** The index and time of a record, or of the position just after it. */
 export interface TimedPlace {
   readonly index: LogIndex;
-  /** Log time, UTC milliseconds. */
+  /** Log time, in Unix milliseconds. */
   readonly timeMs: number;
 }
 
-/** Whether a place of the log is at or behind a time: false up to some place, and true from there on. */
+/** Tests whether a log position is at or after a given time. Monotonic: false up to some position, then true. */
 export type TimeBound = (place: TimedPlace) => boolean;
 
-/** A node, as configurations name it. */
+/** The identity of a node in a Raft configuration. */
 export interface Seat {
   readonly actor: ActorId;
-  /** Fingerprint of the key that was made with the node's data directory; 32 hexadecimal digits. */
+  /** The fingerprint of the key generated with the node's data directory, as 32 hexadecimal digits. */
   readonly instance: string;
 }
 
@@ -45,28 +45,28 @@ export function sameSeat(one: Seat, other: Seat): boolean {
   return one.actor === other.actor && one.instance === other.instance;
 }
 
-/** A member of a cluster, and where it is. */
+/** A cluster member and its address. */
 export interface Member extends Seat {
-  /** HOST:PORT that others are told. */
+  /** The advertised HOST:PORT. */
   readonly address: string;
 }
 
 /**
- * What the leader that took a member in has signed. A member that was away at the time, and whose log does not name the
- * new one yet, believes it, because it knows the leader, or a node that has vouched for the leader, and so on. Part of
- * the cluster's state, and of every hello.
+ * A statement signed by the leader that added a member. It lets a node that was offline accept a member that is not in
+ * its log yet, through a chain of vouchers from a member that it knows. Vouchers are stored in the cluster state and
+ * sent in every handshake.
  */
 export interface Voucher {
   readonly actor: number;
-  /** The instance of the member that was taken in; 32 hexadecimal digits. */
+  /** The instance of the added member, as 32 hexadecimal digits. */
   readonly instance: string;
-  /** Grows with each member: of two nodes that had one actor id after each other, the later is in force. */
+  /** Increases with each added member. If two nodes had the same actor id, the higher index wins. */
   readonly index: number;
-  /** Public key of the member that vouches, base64. */
+  /** The signer's public key, in base64. */
   readonly by: string;
   /** Base64. */
   readonly signature: string;
 }
 
-/** What a voucher says. */
+/** The signed content of a voucher. */
 export type VoucherClaim = Pick<Voucher, 'actor' | 'instance' | 'index'>;

@@ -1,3 +1,5 @@
+/** Errors, limits, identifiers and small data structures that every layer uses. */
+
 export * from './assert.js';
 export * from './binary-search.js';
 export * from './bounded-queue.js';

@@ -13,89 +13,89 @@ const KiB = 1024;
 const MiB = 1024 * KiB;
 
 /**
- * Every bound of the system, in one place. Sizes are bytes unless the name ends in another unit. What an operator may
- * change is an option whose default stands here.
+ * All limits of the system. Sizes are in bytes unless the name ends in another unit. For limits that an operator can
+ * configure, this holds the option's default.
  */
 export const LIMITS = {
   // Events
   namespaceBytes: 1024,
   globBytes: 1024,
-  /** Terms of one filter, and all of them together. */
+  /** The number of terms in one filter, and their total size. */
   filterTerms: 32,
   filterBytes: 8 * KiB,
-  /** Paths that a namespace is below, by which it is found. */
+  /** Ancestor paths under which a namespace is indexed. */
   indexedPaths: 16,
-  /** Conditions of one append, and patterns of each. */
+  /** Conditions per append, and globs per condition. */
   appendConditions: 16,
   conditionGlobs: 16,
-  /** An append is looked at again where the log, or what the stream asks for, has changed: so often in all. */
+  /** Total attempts to check an append if the log or the stream's requirements change during the check. */
   appendTries: 32,
-  /** type, contentType and metadata of one event, together. */
+  /** The combined size of an event's type, contentType and metadata. */
   attributeBytes: 8 * KiB,
-  /** Default of --max-event-bytes: data of one event. */
+  /** The default of --max-event-bytes, which limits the data of one event. */
   eventDataBytes: 1 * MiB,
-  /** Upper end of what --max-event-bytes may be set to. */
+  /** The maximum of --max-event-bytes. */
   eventDataBytesMax: 16 * MiB,
   streamNameLength: 50,
-  /** Streams of a cluster … */
+  /** Streams per cluster. */
   streams: 10_000,
-  /** … and replicas of each: so many may be asked for, and so many it has where nobody asks. */
+  /** Maximum and default number of replicas per stream. */
   streamReplicas: 7,
   streamReplicasDefault: 3,
-  /** So many streams at a time does one node, as their leader, copy to new replicas. */
+  /** Streams that a leader node copies to new replicas at a time. */
   streamsCopied: 2,
   producerNameLength: 50,
   groupNameLength: 50,
   channelNameLength: 50,
-  /** Counters stay below 2^53, so that they are exact numbers. */
+  /** Counters stay below 2^53, so that a `number` represents them exactly. */
   counterMax: Number.MAX_SAFE_INTEGER,
   actorIdMax: 65535,
 
   // Batches and messages
   eventsPerBatch: 65536,
-  /** Pairs of metadata of all events of a batch together: what is made of each takes many times its bytes. */
+  /** Metadata pairs per batch. A decoded pair uses many times its encoded size. */
   metadataPairsPerBatch: 262_144,
-  /** Fields of one request, nested ones included: what is made of each takes many times its bytes … */
+  /** Fields per request, including nested ones. A decoded field uses many times its encoded size. */
   requestFields: 65_536,
-  /** … and of one that has events; more than the largest batch of the fullest events has. */
+  /** The same for a request with events. It exceeds the field count of the largest valid batch. */
   batchRequestFields: 2_097_152,
-  /** A batch with more fields, or more bytes of a body, goes through a thread of its own: it would hold up the rest. */
+  /** A batch with more fields or a larger body is processed on a worker thread, to avoid blocking the event loop. */
   inlineRequestFields: 8192,
   inlineBodyBytes: 512 * KiB,
   /** An allowance for the framing around a message. */
   messageSlackBytes: 4 * KiB,
-  /** An encoded batch on its way in: the client closes a batch that waits at this size. */
+  /** The client closes a pending batch when its encoded size reaches this. */
   clientBatchBytes: 256 * KiB,
-  /** One log entry collects waiting batches up to this size; a larger single batch has an entry of its own. */
+  /** Pending batches share a log entry up to this size. A larger batch gets its own entry. */
   entryBytes: 1 * MiB,
-  /** What headers and columns may take in a message beside its event data. */
+  /** The size of a message's headers and columns, in addition to its event data. */
   messageOverheadBytes: 4 * MiB,
   /** A compressed batch after decompression. It leaves room to send the plain batch in one message. */
   decompressedBodyBytes: 19 * MiB,
   /** One append message between nodes carries records up to this size (or one larger record). */
   appendMessageBytes: 1 * MiB,
 
-  // Producers: these four are part of a stream's replicated state, so another value needs another version of it.
-  /** A stream remembers so many; beyond it the one silent longest is forgotten, one without a name first … */
+  // Producers. These four limits affect a stream's replicated state, so changing one requires a new state version.
+  /** Producers tracked per stream. Above this, the longest idle one is evicted, unnamed producers first. */
   producers: 65_536,
-  /** … or one that has been silent for so long, by log time. */
+  /** A producer also expires after being idle for this long, in log time. */
   producerIdleMs: 7 * 24 * 60 * 60 * 1000,
-  /** … of which one record brings at most so much, however far log time leaps. */
+  /** One record adds at most this much idle time, however far log time jumps. */
   producerIdleStepMs: 60 * 60 * 1000,
-  /** The last batches of each are remembered; a producer may not have more than these under way. */
+  /** Recent batches remembered per producer, which is also the most that it may have in flight. */
   producerBatches: 16,
-  /** Times gone by of which a node remembers how far the log reached, at least so far apart: see LogPositions. */
+  /** The number of samples of the log's end that a node keeps, and their minimum spacing. See `LogPositions`. */
   logPositions: 64,
   logPositionMs: 100,
 
-  /** Places of a stream's log where its time was set back that are remembered; part of its replicated state, too. */
+  /** Backward corrections of log time remembered per stream. They are also part of its replicated state. */
   logTimeCorrections: 32,
 
-  /** Consumer groups of a stream. */
+  /** Consumer groups per stream. */
   consumerGroups: 1024,
-  /** Channels of a stream: filters, all of which stand in each checkpoint. */
+  /** Channels per stream. Every checkpoint stores all of their filters. */
   channels: 256,
-  /** Schemas of a stream, the text of each, and that of all together: they stand in each checkpoint. */
+  /** Schemas per stream, the size of each and their total size. Every checkpoint stores them. */
   eventSchemas: 64,
   eventSchemaBytes: 64 * KiB,
   eventSchemasBytes: 256 * KiB,
@@ -103,166 +103,168 @@ export const LIMITS = {
   schemaKeywords: 1000,
   /** Levels of objects and arrays in a new schema. Compiling and serializing it are recursive. */
   schemaNesting: 1000,
-  /** Characters of all patterns of a schema, what they repeat written out: to compile them does, too. */
+  /** The total length of a schema's patterns, with repetitions expanded. Compiling them also blocks the event loop. */
   patternSteps: 3000,
-  /** What each pattern remembers of the texts that it was held against. */
+  /** The size of each pattern's cache of matcher states. */
   patternStateBytes: 64 * KiB,
-  /** Data of an event that has a schema: nothing can interrupt JSON.parse … */
+  /** The data of an event that has a schema. Limited because `JSON.parse` blocks the event loop. */
   schemaDataBytes: 256 * KiB,
-  /** … nor can validation, which is limited to this many steps … */
+  /** Steps to validate one event. Validation also blocks the event loop. */
   schemaSteps: 4_000_000,
-  /** … and so many values within each other. */
+  /** The nesting depth of a validated value. */
   schemaDepth: 200,
   /** Nested references while validating one event. */
   schemaCallDepth: 800,
-  /** Dead letters of one batch: each is longer than the event that was sent, and all have to fit into a message. */
+  /** Dead letters per batch. Each is larger than the original event, and all must fit in one message. */
   deadLettersPerBatch: 256,
-  /** Batches of a stream that wait until their events were held against schemas, or the filters of who listens. */
+  /** Batches per stream that are queued for schema validation or for matching against listeners' filters. */
   uncheckedBytes: 64 * MiB,
-  /** Events that are not stored: so many go in one call, or one larger event … */
+  /** Ephemeral events per publish call. A single event may be larger. */
   publishedBytes: 1 * MiB,
-  /** … so many wait for those who listen at a node, and for each other node: the oldest give way. */
+  /** Ephemeral events buffered for a node's listeners, and for each peer. The oldest are dropped first. */
   unheardBytes: 8 * MiB,
-  /** Events of a group that its members hold, or that wait for one: so many, and so many bytes of them. */
+  /** The count and size of a consumer group's events that are delivered or waiting for a consumer. */
   groupEvents: 65_536,
   groupBytes: 16 * MiB,
-  /** A group reads no further while so many could be delivered: what waits for long is costly to the collector. */
+  /** A consumer group stops reading ahead at this many deliverable events. Long-lived objects make GC expensive. */
   groupReadyEvents: 2000,
-  /** What all groups of a node hold so; one that has nothing yet reads on until it is twice as much. */
+  /** The same size limit for all consumer groups of a node. An empty group may keep reading up to twice this. */
   groupsBytes: 32 * MiB,
-  /** What one member may hold. */
+  /** Unacknowledged events per consumer. */
   groupMemberEvents: 1000,
   /**
-   * Calls that a node has passed on to others: so many that last, which are reads, producers and members of groups, and
-   * as many that have one answer …
+   * Calls that a node relays to other nodes. Applies separately to streaming calls (reads, producers and consumers) and
+   * to unary calls.
    */
   relayedCalls: 256,
-  /** … and batches in calls that last, as far as the connections have not taken them. */
+  /** Batches of relayed streaming calls that have not been written to their connections yet. */
   relayedBytes: 32 * MiB,
-  /** Runs of a group's parked events that were replayed or dropped, with others between them. */
+  /** Disjoint ranges of a consumer group's parked events that were replayed or dropped. */
   unparkedRanges: 8192,
 
-  // What may wait
-  /** Log entries appended but not yet fsynced here; beyond it proposals are refused. */
+  // Queues
+  /** Log entries that are appended but not yet fsynced locally. Above this, proposals are rejected. */
   unpersistedBytes: 32 * MiB,
-  /** Batches that wait for their commit, per group. */
+  /** Uncommitted batches per Raft group. */
   pendingProposals: 65536,
   pendingProposalBytes: 64 * MiB,
-  /** Appends on their way to one follower, unacknowledged. */
+  /** Unacknowledged appends in flight to one follower. */
   replicationWindowBytes: 16 * MiB,
   replicationWindowMessages: 256,
   /** The range of the limit on appends in progress on a node, over all streams. */
   appendWindowBytes: 64 * MiB,
   appendWindowBytesMin: 1 * MiB,
   pendingReadIndexes: 65536,
-  /** Batches of one produce stream that were taken in and not yet answered. */
+  /** Accepted batches per produce stream that have no response yet. */
   produceStreamInFlight: 1024,
   produceStreamInFlightBytes: 8 * MiB,
-  /** Reads, lists of namespaces and backups that are open at once on one node. */
+  /** Concurrent reads, namespace listings and backups per node. */
   openReads: 8192,
-  /** What may wait for the next turn of readers' work, or for their memory … */
+  /** Readers queued for a time slice or for memory. */
   waitingReaders: 65536,
-  /** … and how long for memory, before it is refused. */
+  /** How long a read waits for memory before it is rejected. */
   readWaitMs: 10_000,
-  /** Log records that a node holds for its readers while it goes through them. */
+  /** Log records that a node holds in memory for reads in progress. */
   readRecordsBytes: 48 * MiB,
-  /** What one read takes of that until it is known how large the records are: so few go on at once. */
+  /** A read reserves this much of that budget until it knows the records' size, which limits concurrency. */
   readReservationBytes: 8 * MiB,
-  /** A reader that takes nothing for so long gives up the records that it holds, and reads them again. */
+  /** A reader that consumes nothing for this long releases its records and reads them again later. */
   readStallMs: 250,
-  /** Responses that were encoded for one call and not yet taken by its connection … */
+  /** Encoded responses of one call that have not been written to its connection yet. */
   unsentBytesPerStream: 4 * MiB,
-  /** … for all calls of a connection: where they are more, each gets a smaller part … */
+  /** The same per connection. With more calls, each gets a smaller share. */
   unsentBytesPerConnection: 24 * MiB,
-  /** … of one principal, or address where callers do not say who they are … */
+  /** The same per principal, or per address for anonymous callers. */
   unsentBytesPerCaller: 36 * MiB,
-  /** … and of a node. */
+  /** The same per node. */
   unsentBytes: 48 * MiB,
-  /** While other calls wait for that, a call of which the connection has taken nothing for so long is ended. */
+  /** While other calls wait for this budget, a call whose client reads nothing for this long is ended. */
   unsentStallMs: 5_000,
-  /** Lists of namespaces and traces that are being made at once … */
+  /** Concurrent namespace listings and traces. */
   namespaceLists: 16,
-  /** … and the names that one of them counts at a time, see talliedNamespaces. */
+  /** The size of the names that one listing counts at a time. See `talliedNamespaces`. */
   talliedNamespaceBytes: 4 * MiB,
-  /** A message ends with the batch, or a group's event, that reaches this: the C library gives back twice that. */
+  /** A message ends with the batch or delivery that reaches this size. The C allocator releases twice this size. */
   readResponseBytes: 128 * KiB,
   /** The approximate size of a plain event in a message, without its texts and data. */
   readEventOverheadBytes: 64,
-  /** A reader gets a larger batch as plain events, in many messages: what it has not read yet stays small so. */
+  /** A larger batch is sent as plain events in several messages, which keeps a reader's unread data small. */
   readWholeBatchBytes: 2 * MiB,
-  /** Such messages that a node keeps for tails that select the same, and the events of each. */
+  /** Messages that a node caches for tails with the same filter, and the events per message. */
   sharedTailSteps: 16,
   sharedTailEvents: 2048,
 
-  /** Stretches of ids that an import remembers, to find the new ids of parents: those it met last. */
+  /** The most recent id ranges that an import remembers, to map parents to their new ids. */
   importedStretches: 262_144,
 
-  // What comes in
-  /** What a node holds of requests: arriving, waiting for a handler, and single ones until they are answered … */
+  // Inbound requests
+  /** Request bytes per node: partly received, queued for a handler, or in a unary call that has not completed. */
   inboundBytes: 64 * MiB,
-  /** … of one principal, or address where callers do not say who they are … */
+  /** The same per principal, or per address for anonymous callers. */
   inboundBytesPerCaller: 48 * MiB,
-  /** … and on one connection; more than the largest message. */
+  /** The same per connection. Must exceed the largest message. */
   inboundBytesPerConnection: 32 * MiB,
-  /** A handler that has not taken so much of what was handed over is given no further message. */
+  /** A handler gets no further messages while it has this much unprocessed input. */
   handedOverBytes: 256 * KiB,
-  /** A request of a call without events, or of health and reflection, inflates to this at most. */
+  /** The decompressed size of a request without events, including health and reflection requests. */
   inflatedBytes: 256 * KiB,
-  /** The largest request of health, of reflection, and of a log-in. */
+  /** The size of a health, reflection or login request. */
   standardRequestBytes: 64 * KiB,
 
   // Connections
   /** gRPC connections with client calls in progress, if the limit of open files allows that many. */
   connections: 4096,
   concurrentStreamsPerConnection: 2048,
-  /** Calls under way on all of them: each takes some 12 KiB, whatever it does. */
+  /** Calls in flight across all connections. Each uses about 12 KiB, even when idle. */
   calls: 4096,
-  /** Calls of a connection whose begin or end waits for its turn; further ones do not wait. */
+  /** Call starts and ends queued per connection. Further ones run immediately. */
   waitingCalls: 16_384,
-  /** Messages of one stream that were handed over and not yet taken by the connection. */
+  /** Messages per gRPC stream that are queued but not yet written to the connection. */
   unsentMessagesPerStream: 8,
   metadataBytes: 16 * KiB,
-  /** What a connection may hold for one stream of responses … */
+  /** The client's flow-control window for one response stream. */
   readWindowBytes: 3 * MiB,
-  /** … and what is decoded and not taken; the message that reaches this may be the largest. */
+  /** Responses that are decoded but not yet consumed. The message that reaches this limit may have the maximum size. */
   readAheadBytes: 1 * MiB,
-  /** What a server's connection may have under way from its caller … */
+  /** The server's flow-control window per connection. */
   flowControlWindowBytes: 8 * MiB,
-  /** … and one stream of it: a caller that sends more is held back. */
+  /** The server's flow-control window per gRPC stream. */
   streamWindowBytes: 1 * MiB,
-  /** Beyond it a connection is given no further streams. */
+  /** A connection that uses more memory than this accepts no new streams. */
   sessionMemoryBytes: 256 * MiB,
-  /** A connection on which nothing moves is pinged this often … */
+  /** The ping interval of an idle connection. */
   keepaliveTimeMs: 10_000,
-  /** … and closed where no answer comes for so long. */
+  /** The connection is closed if a ping gets no response within this time. */
   keepaliveTimeoutMs: 5_000,
   /** A connection without a call is closed after this time. */
   connectionIdleMs: 300_000,
-  /** How long a caller may take to agree on keys, and how many may be at it on one port. */
+  /** The timeout of a TLS handshake, and the number of concurrent handshakes per port. */
   tlsHandshakeMs: 5_000,
   tlsHandshakes: 512,
-  /** How long the socket of a connection that was given up waits for its peer to close as well. */
+  /** How long the socket of an abandoned connection waits for the peer to close its side. */
   connectionFarewellMs: 200,
-  /** First wait before a lost connection is dialled again; it grows up to the maximum. */
+  /** Initial and maximum reconnect backoff. */
   reconnectBackoffMs: 50,
   reconnectBackoffMsMax: 500,
-  /** A channel dials the addresses of a host one after the other, and keeps one: older sockets are closed by then. */
+  /**
+   * Sockets tracked per channel. A channel tries a host's addresses one by one, so older sockets are already closed.
+   */
   openSocketsPerChannel: 16,
   peerAddresses: 64,
   /**
-   * The cluster's state keeps the vouchers of so many members, those that were taken in last: a node that was away
-   * while more were does not find back by itself.
+   * The cluster state keeps vouchers for this many of the newest members. A node that was offline while more were added
+   * cannot rejoin automatically.
    */
   vouchers: 64,
-  /** Members that have not caught up yet; further nodes wait for their turn. */
+  /** Members that are still catching up. Further nodes must wait to join. */
   learners: 16,
-  /** A peer's term, commit index or boot counter is refused where it is further ahead: counters must not run out. */
+  /** A peer's term, commit index or boot counter is rejected if it jumps further, so that counters cannot overflow. */
   longestJump: 2 ** 32,
-  /** Small messages to one peer that wait for its connection; further ones are dropped, as a lost packet would be. */
+  /** Control messages queued for one peer. Further ones are dropped, like lost packets. */
   peerControlBytes: 1 * MiB,
   /** The same for appends and forwarded batches. */
   peerBulkBytes: 32 * MiB,
-  /** A peer's connection is pinged this often, and given up after the same time without an answer. */
+  /** The ping interval of a peer connection, which is also the ping timeout. */
   peerKeepaliveMs: 2_000,
   /** The time to connect to a peer, and for a caller to prove its identity. */
   peerDialTimeoutMs: 2_000,
@@ -270,104 +272,103 @@ export const LIMITS = {
   peerHandshakeGraceMs: 6_000,
 
   // Storage
-  /** Default of --segment-bytes … */
+  /** The default of --segment-bytes. */
   segmentBytes: 64 * MiB,
-  /** … and at most this part of --max-cache-memory: LevelDB holds in memory what is written, maps what is read. */
+  /** The default is at most this fraction of --max-cache-memory, because LevelDB buffers writes and maps reads. */
   segmentsPerCache: 8,
   segmentBytesMin: 1 * MiB,
   segmentBytesMax: 1024 * MiB,
-  /** What --min-free-space may be set to. */
+  /** The allowed range of --min-free-space. */
   minFreeBytesMin: 1 * MiB,
   minFreeBytesMax: 1024 * 1024 * MiB,
-  /** On a small disk a segment is at most this part of it: what opening one takes must be a little of what there is. */
+  /** A segment is at most this fraction of a small disk, so that opening one needs little of its space. */
   segmentsPerDisk: 32,
-  /** Default of --max-cache-memory: the hot tail kept in memory. */
+  /** The default of --max-cache-memory, which holds the tail of the log. */
   cacheBytes: 64 * MiB,
-  /** A part of it, at most three quarters, for what left the tail and V8 has not collected: it lets as much pile up. */
+  /** The part of the cache (at most 3/4) reserved for evicted records. V8 lets this much garbage accumulate. */
   uncollectedBytes: 48 * MiB,
   cacheBytesMin: 1 * MiB,
   cacheBytesMax: 64 * 1024 * MiB,
   /** A log is rewritten if that frees at least the first size and copies at most the second. */
   reclaimedBytesMin: 512 * KiB,
   rewrittenBytes: 4 * MiB,
-  /** One read of cold records. */
+  /** The size of one read of uncached records. */
   readChunkBytes: 1 * MiB,
-  /** Waiting writes are merged into one up to this size (or one larger write). */
+  /** Pending writes are merged up to this size. A single write may be larger. */
   writeGroupBytes: 8 * MiB,
-  /** A group's part of a write shares the journal's fsync where it is no larger than this. */
+  /** A Raft group's part of a write shares the journal's fsync if it is no larger than this. */
   journaledWriteBytes: 16 * KiB,
-  /** The same while many groups are busy. */
+  /** The same while many Raft groups are busy. */
   journaledBatchBytes: 128 * KiB,
-  /** The journal is drained when its records take so much memory, or more where they are of many groups … */
+  /** The journal is drained when its records use this much memory. The limit grows with the number of Raft groups. */
   journalBytes: 32 * MiB,
   journalBytesPerGroup: 512 * KiB,
   journalBytesMax: 128 * MiB,
-  /** … by so many groups beside each write. */
+  /** Raft groups flushed alongside each write while the journal drains. */
   groupsFlushedAtOnce: 8,
-  /** No replica is made with less free disk space. One takes some 60 KiB, and many come between two measurements. */
+  /** Free space needed to create a replica. Each uses about 60 KiB, and many may be created between two checks. */
   newGroupFreeBytes: 4 * MiB,
-  /** The open segments of all groups hold as much in LevelDB's memory as so many full ones. */
+  /** The LevelDB write buffers of all Raft groups together hold as much as this many full segments. */
   bufferedSegments: 8,
-  /** A node with more groups than this awake sends their heartbeats only once per election time-out. */
+  /** A node with more awake Raft groups than this sends their heartbeats only once per election timeout. */
   awakeGroups: 32,
-  /** Calls of persist that may wait behind the one under way. */
+  /** Calls of `persist` that may queue behind the write in progress. */
   pendingPersists: 65536,
-  /** What stands before a log's begin, as it is sent to a follower that lacks it … */
+  /** A snapshot, which a follower receives if it needs records before the start of the log. */
   snapshotBytes: 256 * MiB,
-  /** … and one piece of it. */
   snapshotChunkBytes: 512 * KiB,
-  /** Sealed segments whose LevelDB is held open for readers, over all groups of a node. */
+  /** Sealed segments that a node keeps open for readers, across all Raft groups. */
   openSealedSegments: 2,
-  /** Groups of a node that campaign at a time: enough to share their fsyncs, too few to delay each other. */
+  /** Raft groups per node that campaign at a time: enough to share fsyncs, too few to delay each other. */
   campaigns: 32,
-  /** Groups that a node opens or makes at a time: the disk makes the directories of several durable in one go. */
+  /** Raft groups that a node opens or creates at a time, so that the disk can sync their directories together. */
   groupsOpenedAtOnce: 8,
-  /** … but of larger write-ahead logs than this it opens one at a time: each is in memory until it is a table. */
+  /** Larger write-ahead logs are opened one at a time, because each stays in memory until it becomes a table. */
   smallLogBytes: 2 * MiB,
-  /** How often a node asks how much space its disk has left … */
+  /** How often a node checks its free disk space. */
   spaceCheckMs: 500,
-  /** … and after how many bytes written even sooner. */
+  /** It checks earlier after writing this many bytes. */
   spaceCheckBytes: 4 * MiB,
-  /** The ballast file holds what opening the largest write-ahead log takes, in multiples of this … */
+  /** The ballast file reserves the space needed to open the largest write-ahead log, in multiples of this. */
   ballastUnitBytes: 256 * KiB,
-  /** … at most so much ahead of it … */
+  /** How far the ballast may grow ahead of that need. */
   ballastAheadBytes: 8 * MiB,
-  /** … and what a start, and a node that runs on a full disk, write of small things. */
+  /** Extra ballast for the small writes of a node that starts or runs on a full disk. */
   runningSpareBytes: 512 * KiB,
-  /** Damages of one segment that `flotilla verify` names. */
+  /** Corruptions that `flotilla verify` reports per segment. */
   reportedDamages: 1000,
-  /** A node that has set data aside looks so often whether that is still there, and which streams depend on it. */
+  /** How often a node checks whether its quarantined data still exists, and which streams depend on it. */
   setAsideCheckMs: 2000,
-  /** It asks so many of these streams at once for their majority. */
+  /** The number of those streams whose majority it checks concurrently. */
   setAsideStreamsAsked: 32,
-  /** Streams that one warning names. */
+  /** Streams listed in one warning. */
   streamsInWarning: 10,
-  /** Ids of its own latest starts that a node keeps and tells its peers. */
+  /** Recent boot ids that a node keeps and sends to its peers. */
   bootsRemembered: 32,
 
   /** Sealed segments are verified in the background at this rate. */
   scrubBytesPerSecond: 8 * MiB,
-  /** One read of it. */
+  /** The size of one scrub read. */
   scrubReadBytes: 256 * KiB,
-  /** One file of a backup, or one larger record; a backup holds as much in memory. */
+  /** The size of a backup file, which is buffered in memory. A single record may be larger. */
   backupFileBytes: 32 * MiB,
-  /** Namespaces of records without an index that are counted at a time; for more, the records are read again. */
+  /** Namespaces counted in one pass over unindexed records. More require another pass. */
   talliedNamespaces: 65536,
-  /** Events of one trace … */
+  /** Events per trace. */
   tracedEvents: 10_000,
-  /** … and characters of their namespaces and types. */
+  /** The total length of a trace's namespaces and types, in characters. */
   tracedTextLength: 16 * MiB,
-  /** So much of a trace is held back at a time from a caller that may not see all events. */
+  /** How much of a trace is buffered at a time for a caller that may not see all events. */
   heldTraceBytes: 16 * KiB,
-  /** One message of a list of namespaces. */
+  /** Namespaces per message of a listing. */
   listedNamespaces: 1024,
 
   // Logs and settings
-  /** What a node tells in its status log at a time; what is more is counted. */
+  /** Events queued for a node's status log. Further ones are only counted. */
   statusEvents: 1024,
-  /** So much is kept of a status log that a node makes. */
+  /** The size retention of a status log that a node creates. */
   statusLogBytes: 256 * MiB,
-  /** Log lines that wait for a reader of stdout that has stalled; beyond it lines are dropped and counted. */
+  /** Log lines buffered while the reader of stdout is stalled. Further lines are dropped and counted. */
   logBufferBytes: 1 * MiB,
   /** How long a stopping node waits for such a reader. */
   logFlushMs: 1_000,
@@ -386,7 +387,7 @@ export const LIMITS = {
   ...WEBHOOK_LIMITS,
 } as const;
 
-/** How large segments are where no option says it. */
+/** Returns the segment size to use if --segment-bytes is not set. */
 export function defaultSegmentBytes(cacheBytes: number = LIMITS.cacheBytes): number {
   return Math.max(
     LIMITS.segmentBytesMin,

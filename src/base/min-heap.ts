@@ -1,4 +1,4 @@
-/** Values of which the least is at hand; among equals any. */
+/** A binary min-heap. Equal values are returned in no particular order. */
 export class MinHeap<Value> {
   private readonly values: Value[] = [];
   private readonly compare: (left: Value, right: Value) => number;

@@ -7,7 +7,7 @@ export function isDeeperThan(levels: number, value: unknown): boolean {
   return levels === 0 || Object.values(value).some((each) => isDeeperThan(levels - 1, each));
 }
 
-/** Why a new schema is nested too deeply, if it is. */
+/** Returns an error message if a new schema is nested too deeply. */
 export function schemaNestingProblem(schema: unknown): string | undefined {
   if (!isDeeperThan(LIMITS.schemaNesting, schema)) return undefined;
   return `it is nested too deeply; the limit is ${LIMITS.schemaNesting} levels of objects and arrays`;

@@ -8,7 +8,7 @@ export const PROJECTION_LIMITS = {
   projectionLeaseMsMax: 3_600_000,
   /** Active and standby instances contact the leader at least this often. */
   projectionPollMs: 1000,
-  /** How long a node holds a request for a checkpoint. It must answer before the client tries another node. */
+  /** How long a node holds a request for a checkpoint. It must respond before the client tries another node. */
   projectionWaitMs: 250,
   projectionBatchEvents: 1000,
   projectionBatchEventsMax: 100_000,
@@ -24,7 +24,7 @@ export const PROJECTION_LIMITS = {
   aggregateSnapshotKeyLength: 256,
   /** The event index copies snapshot records up to this size. Larger ones are read from the log. */
   aggregateSnapshotCopyBytes: 4096,
-  /** What a snapshot takes besides its payload: the record header, its key in the segment, and its index entry. */
+  /** The overhead of a snapshot besides its payload: the record header, its key in the segment, and its index entry. */
   aggregateSnapshotOverheadBytes: 128,
   /** The log ranges for which a stream's state tracks the size of snapshots. Changing it changes replicated state. */
   aggregateSnapshotRanges: 64,

@@ -89,13 +89,13 @@ export function parseQuantity(written: string, units: Units): number | undefined
   return total;
 }
 
-/** Explains why {@link parseQuantity} refused an ambiguous text, as a suffix for an error message. May be empty. */
+/** Explains why {@link parseQuantity} rejected an ambiguous text, as a suffix for an error message. May be empty. */
 export function quantityHint(text: string, { ambiguous }: Units): string {
   if (ambiguous?.[0].test(text.trim())) return `; ${ambiguous[1]}`;
   return /\d,\d|\d\.\d{3}$/.test(text) ? '; the separator could mark thousands or decimals' : '';
 }
 
-/** Throws INVALID_ARGUMENT, which names the field. */
+/** Throws INVALID_ARGUMENT, naming `field`, unless `value` is an integer from `min` to `max`. */
 export function checkRange(field: string, value: number, min: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return;
   throw invalidArgument(`${field}: ${value} is not a whole number from ${min} to ${max}`);

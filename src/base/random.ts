@@ -16,7 +16,7 @@ export function seededRandom(seed: number): Random {
     c |= 0;
     return (sum >>> 0) / 2 ** 32;
   };
-  // The first outputs of neighbouring seeds resemble one another.
+  // Discard the first outputs, which are correlated for adjacent seeds.
   for (let round = 0; round < 12; round++) next();
   return next;
 }

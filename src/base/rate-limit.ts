@@ -3,13 +3,13 @@ import { LIMITS } from './limits.js';
 import { COUNT_UNITS, DURATION_UNITS, parseQuantity } from './quantities.js';
 import { findWord } from './words.js';
 
-/** What stands behind the stroke of a limit, in milliseconds. */
+/** The length of each period, in milliseconds. */
 const PERIODS: Readonly<Record<RateLimit['per'], number>> = { s: 1000, m: 60_000, h: 3_600_000 };
 
 const TERM = /^(?:([a-z]+) ?= ?)?([^/=]+)\/ ?1?([a-z]+)(:global)?$/i;
 const AMOUNT_MAX = 999_999_999_999;
 
-/** Reads `append=10000/s,1000000/s:global`: a limit that names no kind is for that of the one before it. */
+/** Parses text such as `append=10000/s,1000000/s:global`. A limit without an action uses the previous one's. */
 export function parseRateLimits(texts: readonly string[]): RateLimit[] {
   let action: Action | undefined;
   return texts
@@ -30,40 +30,39 @@ export function parseRateLimits(texts: readonly string[]): RateLimit[] {
     });
 }
 
-/** The inverse of {@link parseRateLimits}, for one of them. */
+/** The inverse of {@link parseRateLimits}, for a single limit. */
 export function formatRateLimit({ action, amount, per, isGlobal }: RateLimit): string {
   return `${action}=${amount}/${per}${isGlobal ? ':global' : ''}`;
 }
 
-/** Whom a limit counts, and what it allows. */
+/** A rate limit and the caller or callers that it applies to. */
 export interface Allotment {
-  /** Those of the same name share what it allows. */
+  /** Allotments with the same name share a bucket. */
   readonly name: string;
   readonly limit: RateLimit;
 }
 
-/** What is left of an allotment, at a time; below 0 after something that was larger than all of it. */
+/** The tokens left at a given time. Negative after a request that cost more than the bucket's capacity. */
 interface Bucket {
   readonly left: number;
   readonly atMs: number;
 }
 
 /**
- * Token buckets: each holds what its limit allows in one period, and fills at that rate. Of those that nobody has used
- * for longest the surplus is forgotten, which fills them.
+ * Token buckets, each of which holds one period's allowance and refills at that rate. If there are too many, the least
+ * recently used ones are evicted, which resets them to full.
  */
 export class RateMeter {
   private readonly buckets = new Map<string, Bucket>();
 
-  /** How many are remembered. */
+  /** The number of buckets. */
   get size(): number {
     return this.buckets.size;
   }
 
   /**
-   * Takes `cost` from all of them, or from none: then it says which one lacks it, and in how many milliseconds to try
-   * again. What costs more than a bucket holds may have a full one, and is paid off later.
-   * A cost below zero gives back.
+   * Takes `cost` from all buckets or from none. On failure, returns the exhausted allotment and the retry delay. A cost
+   * above a bucket's capacity is accepted if the bucket is full, and leaves it in debt. A negative cost is a refund.
    */
   take(allotments: readonly Allotment[], cost: number, nowMs: number): { by: Allotment; waitMs: number } | undefined {
     const taken: (readonly [name: string, bucket: Bucket])[] = [];
@@ -79,7 +78,7 @@ export class RateMeter {
     if (refusal !== undefined)
       return { by: refusal.by, waitMs: Math.ceil(Math.max(refusal.waitMs, LIMITS.rateLimitWaitMsMin)) };
     for (const [name, bucket] of taken) {
-      // The one that was used last stands last.
+      // Reinsert to keep the map in LRU order.
       this.buckets.delete(name);
       this.buckets.set(name, bucket);
     }
