@@ -44,7 +44,7 @@ export class AggregateSnapshots {
     return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
   }
 
-  /** The newest snapshot up to a committed record, unless it was discarded or retention has removed one of its events. */
+  /** The newest snapshot up to a committed record, unless it was discarded or retention removed one of its events. */
   async find(key: Uint8Array, through: LogIndex, turns: Turns = UNDIVIDED): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
     // A read that includes events after a discard must know of that discard.
