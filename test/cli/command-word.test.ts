@@ -12,7 +12,7 @@ const OPTIONS: KnownOption[] = [
 const find = (line: string): ReturnType<typeof findCommandWord> =>
   findCommandWord(line === '' ? [] : line.split(' '), OPTIONS);
 
-test('the command word is the first that is neither an option nor its value', () => {
+test("the command is the first argument that is neither an option nor an option's value", () => {
   for (const line of [
     'produce',
     '-H localhost -p 3000 produce',
@@ -29,18 +29,18 @@ test('the command word is the first that is neither an option nor its value', ()
   assert.equal(find('-p 3000 -- produce').word, 'produce');
 });
 
-test('only options is no command word: a server', () => {
+test('finds no command if there are only options', () => {
   for (const line of ['', '-p 3001', '-v', '--stream produce', '-p']) assert.equal(find(line).word, undefined, line);
 });
 
-test('behind an unknown option nothing is guessed', () => {
+test('stops looking for a command at an unknown option', () => {
   assert.deepEqual(find('-d produce').unknown, '-d');
   assert.equal(find('-vd produce').unknown, '-vd');
   assert.equal(find('-p 1 --data-dir produce').unknown, '--data-dir');
   assert.equal(find('-d produce').word, undefined);
 });
 
-test('a name that is near is proposed, another is not', () => {
+test('suggests a command name only if it is similar to the input', () => {
   const names = ['serve', 'produce', 'consume', 'cluster', 'help'];
   assert.equal(similarName('prodcue', names), 'produce');
   assert.equal(similarName('Consume', names), 'consume');

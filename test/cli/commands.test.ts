@@ -29,7 +29,7 @@ beforeEach(() => {
 const id = (counter: number): string => `${String(counter).padStart(20, '0')}00001`;
 const at = (...args: string[]): string[] => ['-H', '127.0.0.1', '-p', String(node.port), ...args];
 
-test('produce prints each id on its line and how many events went where; consume prints them as they are', async () => {
+test('produce prints one id per line and a summary, and consume prints the events unchanged', async () => {
   const produced = await runCli(at('produce', '-n', '/food', '-d', 'eggs', '-d', '', '-d', 'spam', '-P', '7.3'));
   assert.deepEqual([produced.code, produced.stderr], [0, '']);
   assert.equal(produced.stdout, `${id(1)}\n${id(2)}\n${id(3)}\nSuccessfully produced 3 events to /food\n`);
@@ -50,7 +50,7 @@ test('produce prints each id on its line and how many events went where; consume
   assert.equal(json.stdout, `{"id":"${id(4)}","namespace":"/none","timestamp":"2023-11-14T22:13:20.004Z"}\n`);
 });
 
-test('what stdout does not take is a failure, whatever the command; a reader that has gone is none', async () => {
+test('a write error on stdout fails every command, but a closed pipe does not', async () => {
   log.append(packBody([{ namespace: '/a', data: Buffer.from('one') }]), 1);
   const full = openSync('/dev/full', 'w');
   const commands = [at('consume'), at('consume', '-t'), at('dump'), at('export'), at('cluster', 'status'), ['--help']];
@@ -67,7 +67,7 @@ test('what stdout does not take is a failure, whatever the command; a reader tha
   assert.deepEqual([await once(unread, 'exit'), stderr], [[0, null], '']);
 });
 
-test('consume goes backwards, and get prints events by their ids', async () => {
+test('consume --backwards reverses the order, and get prints events by id', async () => {
   log.append(packBody([{ namespace: '/a', data: Buffer.from('one') }]), 1);
   log.append(packBody([{ namespace: '/b', data: Buffer.from('two') }]), 1);
   const one = `\nEventId: ${id(1)}\nNamespace: /a\none\n`;
@@ -89,7 +89,7 @@ test('consume goes backwards, and get prints events by their ids', async () => {
   assert.deepEqual([request?.sinceMs, request?.untilMs, request?.last], [1_700_000_000_000, 1_700_000_000_002, 5]);
 });
 
-test('--stdin takes lines as bytes, --ndjson takes events', async () => {
+test('--stdin reads lines as raw bytes, and --ndjson reads JSON events', async () => {
   const lines = await runCli(at('produce', '-n', '/l', '--stdin'), {
     stdin: Buffer.from('one\r\n\nt\xff\xfewo\nlast', 'latin1'),
   });
@@ -105,7 +105,7 @@ test('--stdin takes lines as bytes, --ndjson takes events', async () => {
   assert.match(second ?? '', /"namespace":"\/d",.*"dataBase64":"\/\/4="\}$/);
 });
 
-test('many lines travel in few batches, and every id is printed in order', async () => {
+test('produce sends many lines in few batches and prints every id in order', async () => {
   const before = node.received.length;
   const result = await runCli(at('produce', '-n', '/many', '--stdin'), {
     stdin: Array.from({ length: 50_000 }, (_, line) => `line ${line}\n`).join(''),
@@ -117,7 +117,7 @@ test('many lines travel in few batches, and every id is printed in order', async
   assert.equal(log.texts()[49_999], 'line 49999');
 });
 
-test('a refused line ends the run, with what was acknowledged and the exit code of the failure', async () => {
+test('produce stops at a rejected line, prints the acknowledged ids and exits 1', async () => {
   const bad = await runCli(at('produce', '-n', '/b', '--ndjson'), {
     stdin: '{"data":"good"}\n{"type":1}\n{"data":"never"}\n',
   });
@@ -135,7 +135,7 @@ test('a refused line ends the run, with what was acknowledged and the exit code 
   );
 });
 
-test('a line that the node refuses ends the input: all before it are there, nothing after it', async () => {
+test('if the node rejects a line, all earlier lines are appended and no later ones', async () => {
   node.onBatch = (packed) => {
     try {
       checkPackedBody(packed, { eventDataBytes: 100 });
@@ -164,7 +164,7 @@ test('a line that the node refuses ends the input: all before it are there, noth
   }
 });
 
-test('a produce whose reader has gone appends everything all the same', async () => {
+test('produce appends all of its input even if stdout is closed', async () => {
   const child = startCli(at('produce', '-n', '/a', '--stdin'));
   child.stdin.write('one\n');
   await once(child.stdout, 'data');
@@ -185,7 +185,7 @@ test('a produce whose reader has gone appends everything all the same', async ()
   );
 });
 
-test('a produce that loses its answer sends the batch again, and its events are there once', async () => {
+test('produce resends a batch after a lost response, and the events are stored once', async () => {
   let attempts = 0;
   node.onBatch = () => (attempts++ === 0 ? 'append-silently' : 'append');
   const arrived = once(node.arrivals, 'batch');
@@ -204,7 +204,7 @@ test('a produce that loses its answer sends the batch again, and its events are 
   assert.deepEqual(log.texts(), ['x', 'y']);
 });
 
-test('a produce whose time runs out while its events may be there ends with 4, and says so', async () => {
+test('produce exits 4 with OUTCOME_UNKNOWN if it times out after sending its events', async () => {
   const mute = await new FakeNode(1, new FakeLog()).start();
   const dying = await new FakeNode(1, new FakeLog()).start();
   mute.onBatch = () => 'append-silently';
@@ -221,7 +221,7 @@ test('a produce whose time runs out while its events may be there ends with 4, a
   await mute.kill();
 });
 
-test('a produce that was forgotten while its answer was lost ends with 4, behind what is acknowledged', async () => {
+test('produce exits 4 after the acknowledged ids if its producer expires during a retry', async () => {
   let batches = 0;
   node.onBatch = () => {
     batches++;
@@ -248,14 +248,14 @@ test('a produce that was forgotten while its answer was lost ends with 4, behind
   );
 });
 
-test('a consume whose end a majority did not confirm warns, and succeeds', async () => {
+test('consume warns but succeeds if a majority did not confirm the end of the stream', async () => {
   node.confirmed = false;
   const result = await runCli(at('consume'));
   assert.deepEqual([result.code, result.stdout], [0, '']);
   assert.match(result.stderr, /^warning: .*could not be confirmed/);
 });
 
-test('Ctrl-C ends a tail with 0 and a produce with 130, which tells how far it came', async () => {
+test('Ctrl-C exits a tail with 0, and a produce with 130 and a progress report', async () => {
   log.append(packBody([{ namespace: '/t', data: Buffer.from('first') }]), 1);
   const tail = startCli(at('consume', '-t'));
   let shown = '';
@@ -284,7 +284,7 @@ test('Ctrl-C ends a tail with 0 and a produce with 130, which tells how far it c
   assert.equal(stderr, 'interrupted: 2 events, up to line 2, were appended; nothing after that\n');
 });
 
-test('Ctrl-C ends a read whose reader has stalled', async () => {
+test('Ctrl-C stops a consume that is blocked on stdout', async () => {
   const bytes = 2 ** 20;
   for (let count = 0; count < 8; count++)
     log.append(packBody([{ namespace: '/t', data: Buffer.alloc(bytes, 'x') }]), 1);
@@ -294,20 +294,20 @@ test('Ctrl-C ends a read whose reader has stalled', async () => {
   assert.deepEqual(await once(unread, 'exit'), [130, null]);
 });
 
-test('SIGUSR1 does not open the port of the debugger', async () => {
+test('SIGUSR1 does not open the debugger port', async () => {
   const tail = startCli(at('consume', '-t'));
   let stderr = '';
   tail.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
   log.append(packBody([{ namespace: '/t', data: Buffer.from('first') }]), 1);
   await once(tail.stdout, 'data');
   tail.kill('SIGUSR1');
-  // A thread of Node's own would open the port: there is nothing to wait for where it does not.
+  // Node.js would open the port on an internal thread. There is no event to wait for if it does not.
   await new Promise((resolve) => setTimeout(resolve, 500));
   tail.kill('SIGINT');
   assert.deepEqual([await once(tail, 'close'), stderr], [[0, null], '']);
 });
 
-test('a reader that closes the pipe ends a consume quietly', async () => {
+test('consume exits quietly when the reader closes the pipe', async () => {
   for (let batch = 0; batch < 200; batch++) {
     log.append(
       packBody(Array.from({ length: 1000 }, () => ({ namespace: '/p', data: Buffer.from('x'.repeat(100)) }))),
@@ -358,7 +358,7 @@ test('cluster status --json is an array with a row per member', async () => {
   node.nodes = [];
 });
 
-test('the environment stands in for flags, and a flag beats it', async () => {
+test('environment variables can replace flags, and flags take precedence', async () => {
   const env = {
     FLOTILLA_CLIENT_HOST: `127.0.0.1:1,127.0.0.1:${node.port}`,
     FLOTILLA_CLIENT_NAMESPACE: '/env',
@@ -371,7 +371,7 @@ test('the environment stands in for flags, and a flag beats it', async () => {
   );
 });
 
-test('standard input that can not be read is a failure, not an empty input', async () => {
+test('unreadable standard input is an error, not an empty input', async () => {
   const directory = openSync('.', 'r');
   for (const args of [at('produce', '-n', '/a', '--stdin'), at('produce', '--ndjson'), at('import')]) {
     const { code, stderr } = await runCliWith([directory, 'ignore', 'pipe'], args);
@@ -381,8 +381,8 @@ test('standard input that can not be read is a failure, not an empty input', asy
   closeSync(directory);
 });
 
-test('what is not UTF-8 on the command line is refused; U+FFFD that was typed is not', async () => {
-  // A shell hands on the bytes, which Node.js can't.
+test('rejects arguments that are not valid UTF-8, but accepts a literal U+FFFD', async () => {
+  // Uses a shell because Node.js cannot pass raw bytes as arguments.
   const shell = async (words: string): Promise<[number, string]> => {
     const script = `exec "$0" "$1" produce -H 127.0.0.1 -p ${node.port} ${words}`;
     const child = spawn('sh', ['-c', script, process.execPath, COMMAND], { stdio: ['ignore', 'ignore', 'pipe'] });

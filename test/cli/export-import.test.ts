@@ -46,7 +46,7 @@ const id = (counter: number, actor = 1): string =>
 const at = (...args: string[]): string[] => ['-H', '127.0.0.1', '-p', String(node.port), ...args];
 const line = (event: Record<string, unknown>): string => `${JSON.stringify(event)}\n`;
 
-test('export writes what consume --json prints, under its name only when it is complete', async () => {
+test('export writes the same output as consume --json and leaves no partial file', async () => {
   const events =
     line({ namespace: '/a', data: 'one', type: 't', metadata: { k: 'v' } }) +
     line({ namespace: '/b', dataBase64: '//4=' });
@@ -65,7 +65,7 @@ test('export writes what consume --json prints, under its name only when it is c
   assert.match(nowhere.stderr, /^error: the file can't be written: ENOENT/);
 });
 
-test('import gives new ids, also to parents that came earlier; the rest of an export stays unchanged', async () => {
+test('import assigns new ids, remaps the ids of earlier parents and preserves the other fields', async () => {
   await runCli(at('produce', '-n', '/before', '-d', 'x'));
   const file = join(folder, 'in.jsonl');
   const time = '2020-01-01T00:00:00.000Z';
@@ -119,7 +119,7 @@ test('import gives new ids, also to parents that came earlier; the rest of an ex
   assert.deepEqual(JSON.parse(last).parentId, id(5, 2));
 });
 
-test('a bad line ends the import: all before it are imported, and the message names it', async () => {
+test('import stops at an invalid line, keeps all earlier lines and reports the line number', async () => {
   const good = Array.from({ length: 5000 }, (_, number) => line({ namespace: '/g', data: String(number) })).join('');
   for (const [bad, message] of [
     [
@@ -136,7 +136,7 @@ test('a bad line ends the import: all before it are imported, and the message na
   }
 });
 
-test('a batch with an unknown outcome is sent again, and the import goes on', async () => {
+test('import resends a batch with an unknown outcome and continues', async () => {
   let calls = 0;
   node.onBatch = () => (++calls === 2 ? { failure: { code: 'OUTCOME_UNKNOWN', message: 'who knows' } } : 'append');
   const stdin = Array.from({ length: 9000 }, (_, number) => line({ namespace: '/g', data: String(number) })).join('');
@@ -146,7 +146,7 @@ test('a batch with an unknown outcome is sent again, and the import goes on', as
   assert.equal(log.texts().length, 9000);
 });
 
-test('whatever can be stored is exported and imported, up to the largest event', async () => {
+test('export and import preserve arbitrary data up to the maximum event size', async () => {
   const bytes = LIMITS.eventDataBytesMax;
   const datas = [
     Buffer.alloc(bytes),
@@ -169,14 +169,14 @@ test('whatever can be stored is exported and imported, up to the largest event',
     events.map((event, position) => datas[position]?.equals(event.data)),
     datas.map(() => true),
   );
-  // Another writer of JSON may escape every letter.
+  // Other JSON encoders may escape every character.
   const escaped = `{"namespace":"/a","data":"${'\\u0061'.repeat(bytes)}"}\n`;
   log.batches.length = 0;
   const produced = await runCli(at('produce', '--ndjson'), { stdin: escaped });
   assert.deepEqual([produced.code, produced.stderr, log.texts()[0]?.length], [0, '', bytes]);
 });
 
-test('export replaces the file behind a symbolic link, and writes to a device or a FIFO as it is', async () => {
+test('export replaces the target of a symbolic link, and writes directly to a device or FIFO', async () => {
   await runCli(at('produce', '-n', '/a', '-d', 'one'));
   const expected = (await runCli(at('export'))).stdout;
   const [file, link, dangling, fifo] = ['real', 'link', 'dangling', 'fifo'].map((name) => join(folder, name));

@@ -6,7 +6,7 @@ import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { runCli } from '../support/processes/cli.js';
 
-test('consume and export print what all parts of a filter select', async (context) => {
+test('consume and export print only the events that match every part of the filter', async (context) => {
   const placed = (total: number): NewEvent => ({
     namespace: `/orders/${total}`,
     type: total > 5 ? 'large' : 'small',

@@ -13,19 +13,19 @@ async function largestMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonl
   return Number(stdout) / 2 ** 20;
 }
 
-it("holds V8's young generation at two halves of 4 MiB, where it would become larger", async () => {
+it("limits V8's young generation to two 4 MiB semi-spaces", async () => {
   const [bounded, unbounded] = await Promise.all([largestMiB('bounded'), largestMiB('unbounded')]);
   assert.equal(bounded <= 9, true, `${bounded} MiB`);
   assert.equal(unbounded > 9, true, `${unbounded} MiB: the test makes too little to copy`);
 });
 
-it('leaves the size that the process was started with', async () => {
+it('keeps a semi-space size set on the command line', async () => {
   const chosen = await largestMiB('bounded', '--max-semi-space-size=8');
   assert.equal(chosen > 9 && chosen <= 17, true, `${chosen} MiB`);
 });
 
 for (const halfMiB of [4, 16]) {
-  it(`gives back the memory of a burst once the process is quiet, with halves of ${halfMiB} MiB`, async () => {
+  it(`releases the memory of a burst once the process is idle, with ${halfMiB} MiB semi-spaces`, async () => {
     const fixture = fileURLToPath(new URL('../support/processes/burst-fixture.ts', import.meta.url));
     const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`];
     const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(fixture)]);
@@ -33,7 +33,7 @@ for (const halfMiB of [4, 16]) {
   });
 }
 
-it('collects twice after a burst although steady work goes on, and never for steady work alone', () => {
+it('collects garbage twice after a burst even under steady load, and never for steady load alone', () => {
   const collectionsAt = (shares: readonly number[]): number[] => {
     const bursts = new Bursts();
     return shares.flatMap((share, at) => (bursts.look(share, 0) ? [at] : []));

@@ -7,7 +7,7 @@ import { fc } from '../support/fast-check.js';
 
 const idOf = (count: number, actor: number): EventId => ({ counter: counter(count), actor: actorId(actor) });
 
-test('each event of an export is found by its old id, and nothing else is', () => {
+test('maps the old id of each imported event to its new id, and no other ids', () => {
   const steps = fc.array(
     fc.record({
       gap: fc.integer({ min: 1, max: 3 }),
@@ -35,7 +35,7 @@ test('each event of an export is found by its old id, and nothing else is', () =
   );
 });
 
-test('ids that begin anew are those of another export', () => {
+test('discards earlier mappings when the old ids restart, which indicates another export', () => {
   const ids = new ImportedIds();
   for (const old of [1, 2, 3]) ids.add(idOf(old, 1), idOf(old + 10, 2));
   ids.add(idOf(2, 1), idOf(20, 2));
@@ -44,7 +44,7 @@ test('ids that begin anew are those of another export', () => {
   assert.equal(ids.find(idOf(3, 1)), undefined);
 });
 
-test('beyond the limit the oldest are forgotten', () => {
+test('evicts the oldest id mappings at the limit', () => {
   const ids = new ImportedIds();
   const stretches = LIMITS.importedStretches + 1;
   for (let at = 1; at <= stretches; at++) ids.add(idOf(at * 2, 1), idOf(at, 1));

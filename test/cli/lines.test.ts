@@ -16,7 +16,7 @@ async function collect(chunks: readonly Uint8Array[], maxBytes = 1000): Promise<
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
-test('line ends are taken off, empty lines stay, and the last line needs no end', async () => {
+test('strips line endings, keeps empty lines and accepts an unterminated last line', async () => {
   assert.deepEqual(await collect([bytes('a\nb\r\n\r\n\nc')]), ['a', 'b', '', '', 'c']);
   assert.deepEqual(await collect([bytes('a\n')]), ['a']);
   assert.deepEqual(await collect([bytes('\n')]), ['']);
@@ -24,11 +24,11 @@ test('line ends are taken off, empty lines stay, and the last line needs no end'
   assert.deepEqual(await collect([bytes('a\rb\n\xff\xfe\0\n')]), ['a\rb', '\xff\xfe\0']);
 });
 
-test('a line end that is cut in two is still one', async () => {
+test('recognizes a CRLF that is split across chunks', async () => {
   assert.deepEqual(await collect([bytes('a\r'), bytes('\nb')]), ['a', 'b']);
 });
 
-test('however the bytes are cut into chunks, the lines are the same', async () => {
+test('yields the same lines regardless of chunk boundaries', async () => {
   const text = fc
     .array(fc.constantFrom('a', 'é', '\r', '\n', '\r\n', '\0'), { maxLength: 40 })
     .map((parts) => parts.join(''));
@@ -42,7 +42,7 @@ test('however the bytes are cut into chunks, the lines are the same', async () =
   );
 });
 
-test('a line without end is refused before it fills the memory', async () => {
+test('rejects an endless line before it exhausts memory', async () => {
   let served = 0;
   async function* endless(): AsyncGenerator<Uint8Array> {
     for (;;) {

@@ -4,7 +4,7 @@ import { tableOf } from '../../cli/cluster/cluster.js';
 import { escapeControls, escapeControlsInJson } from '../../src/base/index.js';
 import type { NodeStatus } from '../../src/client/index.js';
 
-test('what could steer a terminal is escaped; line breaks and tabs stay', () => {
+test('escapes terminal control characters except newlines and tabs', () => {
   assert.equal(escapeControls('a\x1b[31mb\x07\r\x7f\x9b\u202e\n\tö✓'), 'a\\x1b[31mb\\x07\\x0d\\x7f\\x9b\\u202e\n\tö✓');
   assert.deepEqual(JSON.parse(escapeControlsInJson(JSON.stringify({ data: 'a\x1b\x9b\x7f\u202e' }))), {
     data: 'a\x1b\x9b\x7f\u202e',
@@ -12,7 +12,7 @@ test('what could steer a terminal is escaped; line breaks and tabs stay', () => 
   assert.match(escapeControlsInJson(JSON.stringify('\x9b\x7f')), /^"\\u009b\\u007f"$/);
 });
 
-test('the table of the members is aligned, and has dashes where nothing is known', () => {
+test('aligns the member table and shows dashes for unknown values', () => {
   const up = {
     actorId: 1,
     address: '127.0.0.1:3000',

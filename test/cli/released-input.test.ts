@@ -36,7 +36,7 @@ test('a harmless repeated flag takes its last value, with a warning', async (con
   }
 });
 
-test('a variable keeps applying only to the commands that it applied to in 0.1.0', async (context) => {
+test('an environment variable applies only to the commands that used it in 0.1.0', async (context) => {
   for (const [name, argument, option, applies] of [
     ['consume', '', 'json', true],
     ['consume', '', 'limit', true],

@@ -18,7 +18,7 @@ after(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** This process may itself run below npm; the children say for themselves whether they do. */
+/** Drops the inherited npm and test runner variables, so that each test controls whether its child runs under npm. */
 function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith('npm_') && !name.startsWith('NODE_TEST'));
   return { ...Object.fromEntries(own), ...extra };
@@ -44,7 +44,7 @@ function observed(child: ChildProcess) {
   child.stderr?.setEncoding('utf8').on('data', (part: string) => {
     err += part;
   });
-  // Not 'close', which doesn't come where the IPC channel was closed from here.
+  // Waits for 'exit' because 'close' is not emitted if the parent has closed the IPC channel.
   const closed = Promise.all([once(child, 'exit'), ended(child.stdout), ended(child.stderr)]).then(([[code]]) => {
     children.delete(child);
     return { code, out, err };
@@ -64,7 +64,7 @@ async function ended(stream: Readable | null): Promise<void> {
   if (stream !== null) await finished(stream);
 }
 
-/** Starts it, waits until it is up, does something, and returns how it ended. */
+/** Starts the fixture, waits for the log message, calls `act`, and returns the exit code and output. */
 async function endOf(behaviour: string, act: (child: ChildProcess) => void, message = 'up') {
   const { child, closed, saw } = serve([behaviour]);
   await saw(message);
@@ -74,7 +74,7 @@ async function endOf(behaviour: string, act: (child: ChildProcess) => void, mess
 
 describe('a server process', { concurrency: 4 }, () => {
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
-    it(`stops its node at ${signal} and exits 0`, async () => {
+    it(`stops its node on ${signal} and exits 0`, async () => {
       const { code, out, err } = await endOf('runs', (child) => child.kill(signal));
       assert.equal(code, 0, err);
       assert.match(out, new RegExp(`"reason":"${signal}","msg":"stop"`));
@@ -86,7 +86,7 @@ describe('a server process', { concurrency: 4 }, () => {
     ['SIGINT', 130],
     ['SIGTERM', 143],
   ] as const) {
-    it(`ends at once at a second ${signal}, with ${expected}`, async () => {
+    it(`exits immediately with ${expected} on ${signal} during shutdown`, async () => {
       const { child, closed, saw } = serve(['stops slowly']);
       await saw('up');
       child.kill('SIGTERM');
@@ -108,7 +108,7 @@ describe('a server process', { concurrency: 4 }, () => {
     });
   }
 
-  it('ends when npm is no longer its parent', async () => {
+  it('shuts down when its npm parent exits', async () => {
     const fixture = JSON.stringify([...programArguments(FIXTURE), 'runs']);
     const launcher = `require('node:child_process').spawn(process.execPath, ${fixture}, { stdio: 'inherit' })`;
     const child = spawn(process.execPath, ['-e', launcher], {
@@ -118,11 +118,11 @@ describe('a server process', { concurrency: 4 }, () => {
     const { closed, saw } = observed(child);
     await saw('up');
     child.kill('SIGKILL');
-    // Its standard output closes when the last process that holds it has ended: the node.
+    // The pipe closes only when the node, the last process that holds it, has exited.
     assert.match((await closed).out, /npm, which started this node.*"msg":"stop"/);
   });
 
-  it('ends when the IPC channel of its launcher closes', async () => {
+  it('shuts down when the IPC channel to its launcher closes', async () => {
     const { child, closed, saw } = serve(['runs'], { ipc: true });
     await saw('up');
     child.disconnect();
@@ -131,13 +131,13 @@ describe('a server process', { concurrency: 4 }, () => {
     assert.match(out, /closed its channel","msg":"stop"/);
   });
 
-  it('does not wait for ever for a node that never comes up', async () => {
+  it('exits on SIGTERM even if the node never finishes starting', async () => {
     const { code, out } = await endOf('never starts', (child) => child.kill('SIGTERM'), 'start');
     assert.equal(code, 0);
     assert.match(out, /before the node had started/);
   });
 
-  it('tells in one line why it could not start, and exits 1', async () => {
+  it('reports a startup failure in one line and exits 1', async () => {
     const { code, out, err } = await serve(['cannot start']).closed;
     assert.equal(code, 1);
     assert.equal(err, 'error: port 3000 is taken; choose another\n');
@@ -145,14 +145,14 @@ describe('a server process', { concurrency: 4 }, () => {
     assert.doesNotMatch(out, /stack/);
   });
 
-  it('adds to an error of the system what to do', async () => {
+  it('adds advice to an operating system error', async () => {
     const { code, out, err } = await serve(['may not start']).closed;
     assert.equal(code, 1);
     assert.match(err, /^error: EACCES: mkdir \/x; .*--data-dir\n$/);
     assert.doesNotMatch(out, /stack/);
   });
 
-  it('exits 1 when its node stops by itself', async () => {
+  it('exits 1 when its node fails', async () => {
     const { code, out, err } = await serve(['fails later']).closed;
     assert.equal(code, 1);
     assert.equal(err, 'error: the node stopped: the disk failed\n');
@@ -163,7 +163,7 @@ describe('a server process', { concurrency: 4 }, () => {
     ['throws', 'thrown in a callback'],
     ['rejects', 'rejected unseen'],
   ] as const) {
-    it(`a defect that ${behaviour} ends it at once, without an orderly stop, and logs its stack`, async () => {
+    it(`exits without a graceful shutdown and logs the stack when a bug ${behaviour} an error`, async () => {
       const { code, out, err } = await serve([behaviour]).closed;
       assert.equal(code, 1);
       assert.match(err, new RegExp(`^error: an internal error stopped the node: ${message}`));
@@ -173,7 +173,7 @@ describe('a server process', { concurrency: 4 }, () => {
     });
   }
 
-  it('goes on, and stops, where nobody reads its output', async () => {
+  it('keeps running and shuts down cleanly even if its output is never read', async () => {
     const child = spawn(process.execPath, [...programArguments(FIXTURE), 'talks'], {
       env: environment({}),
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
@@ -185,7 +185,7 @@ describe('a server process', { concurrency: 4 }, () => {
     assert.deepEqual((await exited)[0], 0);
   });
 
-  it('opens its log file anew at SIGHUP and goes on', async () => {
+  it('reopens its log file on SIGHUP and keeps running', async () => {
     const file = join(directory, 'node.log');
     const { child, closed } = serve(['runs', file], { ipc: true });
     await once(child, 'message');

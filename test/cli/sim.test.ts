@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { simulate } from '../../cli/server/sim.js';
 import { type RunOptions, runSeed } from '../../src/sim/index.js';
 
-/** What the command prints, and how many seeds it says have failed. Odd seeds have a bug that loses every write. */
+/** Returns the command's output and its count of failed seeds. Odd seeds get a bug that loses every write. */
 async function run(json: boolean): Promise<{ failures: number; text: string }> {
   let text = '';
   const output = {
@@ -20,7 +20,7 @@ async function run(json: boolean): Promise<{ failures: number; text: string }> {
   return { failures, text };
 }
 
-test('sim tells of every seed that fails how to see it again, and goes on', async () => {
+test('sim prints a replay command for each failing seed and continues', async () => {
   const { failures, text } = await run(false);
   assert.equal(failures, 2);
   for (const seed of [7, 9]) {

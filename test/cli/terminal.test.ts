@@ -1,4 +1,4 @@
-/** Stored control characters, as the commands print them to a terminal and to a pipe. */
+/** Tests how the CLI prints stored control characters to a terminal and to a pipe. */
 import assert from 'node:assert/strict';
 import { Writable } from 'node:stream';
 import { test } from 'node:test';

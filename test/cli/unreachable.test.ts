@@ -11,7 +11,7 @@ import { runCli } from '../support/processes/cli.js';
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-unreachable-'));
 after(() => rmSync(folder, { recursive: true }));
 
-/** Each command that talks to a cluster. */
+/** The commands that connect to a cluster. */
 const COMMANDS = [
   'consume',
   'consume -t',
@@ -47,7 +47,7 @@ const COMMANDS = [
   'token create --user a --password 12345678',
 ];
 
-test('every command that finds no node says so in plain words, and ends with 3', async () => {
+test('every command prints a clear error and exits 3 if no node is reachable', async () => {
   const waiting = [...COMMANDS];
   const runSome = async (): Promise<void> => {
     for (let line = waiting.shift(); line !== undefined; line = waiting.shift()) {
@@ -64,7 +64,7 @@ test('every command that finds no node says so in plain words, and ends with 3',
   await Promise.all(Array.from({ length: 8 }, runSome));
 });
 
-test('a read at an HTTP/2 server that never answers has no unknown outcome: it ends with 3', async (context) => {
+test('a read from an unresponsive HTTP/2 server exits 3 instead of reporting an unknown outcome', async (context) => {
   const server = createServer().on('stream', (stream) => stream.on('error', () => undefined));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close());

@@ -10,7 +10,7 @@ import { runCli } from '../support/processes/cli.js';
 
 const HOSTS = Array.from({ length: 65 }, (_, host) => `host${host}`).join(',');
 
-/** Wrong command lines: exit 2, one line on stderr that names what is wrong, nothing on stdout. */
+/** Invalid command lines. Each must exit 2 and print a one-line error on stderr and nothing on stdout. */
 const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<Record<string, string>>])[] = [
   ['prodcue -n /a', /^error: unknown command "prodcue"; did you mean produce\?/],
   ['3000', /^error: unknown command "3000"/],
@@ -107,7 +107,7 @@ const WRONG: readonly (readonly [line: string, message: RegExp, env?: Readonly<R
   ['consume', /^error: FLOTILLA_CLIENT_LIMIT: "x"/, { FLOTILLA_CLIENT_LIMIT: 'x' }],
 ];
 
-/** Runs a command line that ends before it starts anything, in this process. */
+/** Runs a command line in this process. The command must fail before it starts any work. */
 async function runHere(
   args: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -127,7 +127,7 @@ async function runHere(
   }
 }
 
-test('a wrong command line is exit 2 and one line that names the option', async () => {
+test('an invalid command line exits 2 with one line that names the option', async () => {
   for (const [line, message, env = {}] of WRONG) {
     const { code, stderr } = await runHere(line.split(' '), env);
     assert.match(stderr, message, line);
@@ -136,10 +136,10 @@ test('a wrong command line is exit 2 and one line that names the option', async 
   }
 });
 
-test('an empty environment variable counts as none, for every option of every command', async () => {
+test('an empty environment variable counts as unset for every option of every command', async () => {
   const leaves = (command: Command): readonly Command[] =>
     command.commands.length === 0 ? [command] : command.commands.flatMap(leaves);
-  // The server reads its variables by itself.
+  // The server parses its environment variables separately.
   const { serve: _, ...clients } = COMMANDS;
   for (const make of Object.values(clients)) {
     for (const command of leaves(await make())) {
@@ -155,12 +155,12 @@ test('an empty environment variable counts as none, for every option of every co
   }
 });
 
-test('a file that holds no schema, or more than can count, changes nothing', async (context) => {
+test('rejects a schema file that is empty, null, not UTF-8 or has duplicate keys', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-usage-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const files: readonly (readonly [string | Buffer, RegExp])[] = [
     ['{"type":"object","type":"string"}', /duplicate key "type"/],
-    // In a request it removes the schema.
+    // In a request, null would remove the schema.
     ['null', /the schema is null; to remove a schema, use none/],
     [Buffer.from('{"const":"caf\u00e9"}', 'latin1'), /: is not UTF-8/],
     ['', /JSON/],
@@ -174,13 +174,13 @@ test('a file that holds no schema, or more than can count, changes nothing', asy
   }
 });
 
-test('an input that is not there is told in one line', async () => {
+test('reports a missing input file in one line', async () => {
   const { code, stderr } = await runHere(['import', '/nowhere/events.jsonl'], {});
   assert.match(stderr, /^error: the input can't be read: ENOENT[^\n]*\n$/);
   assert.equal(code, 1);
 });
 
-test('-V and --help are there everywhere, on stdout, with examples', async () => {
+test('-V and --help work at every command level and print to stdout, with examples in the help', async () => {
   const lines = ['-V', 'cluster status -V', '-p 1 --help', 'produce -h', 'help consume', 'serve --help'];
   const results = await Promise.all(lines.map((line) => runCli(line.split(' '))));
   for (const result of results) assert.deepEqual([result.code, result.stderr], [0, '']);
@@ -193,7 +193,7 @@ test('-V and --help are there everywhere, on stdout, with examples', async () =>
   assert.match(serveHelp ?? '', /--actor-id/);
 });
 
-test('where no node can be reached it is exit 3 and says so', async () => {
+test('exits 3 with UNREACHABLE if no node can be reached', async () => {
   const lines = ['-p 1 produce -n /a', '-H 127.0.0.1:1 consume', 'cluster status -p 1'];
   const results = await Promise.all(lines.map((line) => runCli(line.split(' '))));
   for (const result of results) {

@@ -33,7 +33,7 @@ test('every command family has the common verbs and flags', async () => {
   }
 });
 
-test('completion offers commands, aliases, flags, fixed words and files', async () => {
+test('completion offers commands, aliases, flags, option values and files', async () => {
   const root = await program();
   const expected = {
     pro: ['produce'],
@@ -62,7 +62,7 @@ test('--dry-run overrides a confirmation', async () => {
   assert.equal(new Settings(repair).flag('yes-lose-events'), false);
 });
 
-test('contexts can be shown and deleted, and their names stay text', async (context) => {
+test('contexts can be shown and deleted, and numeric-looking names remain strings', async (context) => {
   const home = mkdtempSync(join(tmpdir(), 'flotilla-contexts-'));
   context.after(() => rmSync(home, { recursive: true }));
   mkdirSync(join(home, 'flotilla'));

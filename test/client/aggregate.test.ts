@@ -8,7 +8,7 @@ import { FakeLog } from '../support/fakes/fake-log.js';
 const { LOCAL, UNSPECIFIED: DEFAULT, CONFIRMED } = proto.Consistency;
 const EVENT = { namespace: '/counter/added', data: Buffer.alloc(0) };
 
-/** A counter at 0 whose client has already contacted the node. */
+/** Creates a counter aggregate at 0 whose client has already contacted the node. */
 async function start(options?: ClientOptions) {
   const { log, nodes } = await cluster(1);
   const node = only(nodes);
@@ -46,7 +46,7 @@ test('a command without a conflict makes one local read', async () => {
   assert.deepEqual(reads(), [LOCAL, LOCAL]);
 });
 
-test("a command sees the client's acknowledged writes on a node that is behind", async () => {
+test("a command sees the client's acknowledged writes on a lagging node", async () => {
   const { node, client, counter, increment, states } = await start();
   node.staleLog = new FakeLog();
   await client.produce(EVENT);
@@ -61,7 +61,7 @@ const REFUSALS = {
 };
 
 for (const [outcome, refuse] of Object.entries(REFUSALS))
-  test(`a command decides again if it ${outcome} on a stale state`, async () => {
+  test(`a command runs again if it ${outcome} on stale state`, async () => {
     const { node, counter, addElsewhere, reads } = await start();
     node.staleLog = new FakeLog();
     addElsewhere();
@@ -70,7 +70,7 @@ for (const [outcome, refuse] of Object.entries(REFUSALS))
     assert.deepEqual(reads(), [LOCAL, DEFAULT]);
   });
 
-test('a refusal on a current state is confirmed without deciding again', async (context) => {
+test('a command that declines on current state is confirmed by a read and not run again', async (context) => {
   const { counter, reads } = await start();
   const decide = context.mock.fn(() => []);
   assert.equal(await counter.change(decide), undefined);
@@ -86,7 +86,7 @@ test('a conflict is followed by a confirmed read', async () => {
   assert.deepEqual(reads(), [LOCAL, CONFIRMED, CONFIRMED]);
 });
 
-test('endless contention backs off and ends at the timeout or the signal', async () => {
+test('a command under endless contention backs off until it times out or is aborted', async () => {
   const { counter, increment, loseFirst, states } = await start({ timeoutMs: 1500 });
   loseFirst(Number.POSITIVE_INFINITY);
   await assert.rejects(counter.change(increment), { code: 'CONDITION_FAILED', message: /for 1500 ms/ });

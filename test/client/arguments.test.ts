@@ -1,10 +1,10 @@
-/** Programs without types, and programs that have closed their client, get an error that says so. */
+/** Tests the errors for invalid arguments from untyped callers and for calls on a closed client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaClient, type FlotillaError, parseHost } from '../../src/client/index.js';
 import { clientOf, cluster, only } from '../support/fakes/fake-cluster.js';
 
-/** Every call that a client takes; the compiler asks for a new one here. */
+/** The client's request methods. A new method causes a compile error until it is added to the tables below. */
 type Call = Exclude<
   keyof FlotillaClient,
   | 'writable'
@@ -21,7 +21,7 @@ type Call = Exclude<
   | typeof Symbol.asyncDispose
 >;
 
-/** Arguments that are wrong, and how the refusal begins. */
+/** Invalid arguments, each with the expected prefix of the error message. */
 type Wrong = readonly (readonly [args: readonly unknown[], begins: string])[];
 
 const COPY = { checkpoint: new Uint8Array(1), records: () => [] };
@@ -186,7 +186,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
   ],
 };
 
-/** Arguments that each call takes; behind them it takes options. */
+/** Valid arguments for each method, without the trailing options. */
 const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   produce: [{ namespace: '/a' }],
   append: [[{ namespace: '/a' }]],
@@ -224,7 +224,7 @@ const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
   setStream: [{ maxEvents: 1 }],
 };
 
-/** What a call ends with; of a read, its first step. */
+/** Calls a method and returns its result, or the first result if it returns an iterator. */
 async function outcomeOf(client: FlotillaClient, name: Call, args: readonly unknown[]): Promise<unknown> {
   const result: unknown = Reflect.apply(client[name], client, args);
   return result instanceof Object && 'next' in result && typeof result.next === 'function' ? result.next() : result;
@@ -236,7 +236,7 @@ const refusal = (code: string, begins: string) => (error: FlotillaError) => {
   return true;
 };
 
-test('every call refuses what it can not take, by the name of the field, before anything is sent', async () => {
+test('every method rejects invalid arguments before sending anything, and names the field', async () => {
   const { nodes } = await cluster(1);
   const client = clientOf(nodes);
   for (const [name, cases] of Object.entries(WRONG) as [Call, Wrong][])
@@ -245,7 +245,7 @@ test('every call refuses what it can not take, by the name of the field, before 
   assert.equal(only(nodes).openStreams + only(nodes).reads.length, 0);
 });
 
-test('so does the client itself', () => {
+test('the client constructor rejects invalid options and names the field', () => {
   const make = FlotillaClient as unknown as new (options: unknown) => FlotillaClient;
   const wrong: Wrong = [
     [[null], 'options: '],
@@ -261,14 +261,14 @@ test('so does the client itself', () => {
   assert.throws(() => parseHost(5 as unknown as string), refusal('INVALID_ARGUMENT', 'host: '));
 });
 
-test('every call of a closed client says that it is closed', async () => {
+test('every method of a closed client fails with CANCELLED', async () => {
   const client = clientOf((await cluster(1)).nodes);
   await client.close();
   for (const [name, args] of Object.entries(RIGHT) as [Call, readonly unknown[]][])
     await assert.rejects(outcomeOf(client, name, args), refusal('CANCELLED', 'the client is closed'), name);
 });
 
-test('every call takes a signal, and ends with it', async () => {
+test('every method accepts an abort signal and fails if it is aborted', async () => {
   const client = clientOf((await cluster(1)).nodes);
   for (const [name, args] of Object.entries(RIGHT) as [Call, readonly unknown[]][]) {
     const stopped = outcomeOf(client, name, [...args, { signal: AbortSignal.abort() }]);

@@ -5,7 +5,7 @@ import { AnswerTimeout } from '../../../src/client/connection/answer-timeout.js'
 
 const USUAL_MS = LIMITS.clientOverdueMs;
 
-test('nodes get more time only after all of them in a row have taken longer, and only for a while', (context) => {
+test('triples the timeout temporarily after as many consecutive timeouts as there are hosts', (context) => {
   let nowMs = 0;
   mock.method(performance, 'now', () => nowMs);
   context.after(() => mock.restoreAll());
@@ -18,7 +18,7 @@ test('nodes get more time only after all of them in a row have taken longer, and
   timeout.gaveUpAfter(USUAL_MS);
   timeout.gaveUpAfter(USUAL_MS);
   assert.equal(timeout.ms, 3 * USUAL_MS);
-  // An answer within the longer time does not say that the usual one is enough.
+  // A response within the longer timeout does not prove that the default is sufficient.
   timeout.answered();
   assert.equal(timeout.ms, 3 * USUAL_MS);
   nowMs += LIMITS.clientOverdueMsMax;

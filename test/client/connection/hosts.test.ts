@@ -11,7 +11,7 @@ test('a host is HOST, HOST:PORT, [IPV6] or [IPV6]:PORT', () => {
   assert.equal(parseHost('[::1]:65535'), '[::1]:65535');
 });
 
-test('what is no host is refused, and the message quotes it', () => {
+test('rejects an invalid host and quotes it in the message', () => {
   for (const text of [
     '',
     ' ',
@@ -41,7 +41,7 @@ test('what is no host is refused, and the message quotes it', () => {
   }
 });
 
-test('hosts go round, and a failure that was already acted on does not skip one', () => {
+test('rotates through the hosts without skipping one when a failure is reported twice', () => {
   const hosts = new Hosts('a,b:1,a');
   assert.deepEqual(hosts.all, ['a:3000', 'b:1']);
   hosts.failed('a:3000');
@@ -52,7 +52,7 @@ test('hosts go round, and a failure that was already acted on does not skip one'
   assert.equal(hosts.after('b:1'), 'a:3000');
 });
 
-test('members are learned once and up to a bound', () => {
+test('deduplicates discovered members and limits their number', () => {
   const hosts = new Hosts(['a']);
   hosts.learn('b:2');
   hosts.learn('b:2');

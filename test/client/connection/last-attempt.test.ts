@@ -7,7 +7,7 @@ import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 const TIMEOUT_MS = 8000;
 const LEFT_MS = 5;
 
-test('a change that is refused to the last fails with the refusal, however little time is left', async (context) => {
+test('a write that is rejected until its deadline fails with the rejection, not with a timeout', async (context) => {
   const { nodes } = await cluster(1);
   const node = only(nodes);
   let nowMs = performance.now();

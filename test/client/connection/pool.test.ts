@@ -34,7 +34,7 @@ for (const multiplexes of [true, false])
     assert.equal(node.connections, 3);
   });
 
-test('an old node is never asked for the latest events', async () => {
+test('never sends a `latest` read to an old node', async () => {
   const { node, client } = await start({ multiplexes: false });
   await assert.rejects(client.read({ latest: true }).next(), code('UPGRADE_NEEDED'));
   await countersOf(client.read());
@@ -45,7 +45,7 @@ test('an old node is never asked for the latest events', async () => {
   );
 });
 
-test('more concurrent gets than a node admits all get their own result', async () => {
+test("every get returns its own result when concurrency exceeds the node's limit", async () => {
   const { client } = await start();
   const counters = Array.from({ length: 5000 }, (_, n) => (n % 3) + 1);
   const events = await Promise.all(counters.map((counter) => client.get(`${counter}.1`)));
@@ -55,7 +55,7 @@ test('more concurrent gets than a node admits all get their own result', async (
   );
 });
 
-test('stalled readers pause at their window, block no other call, and can continue', async () => {
+test('stalled readers pause at their flow control window, block no other call, and can resume', async () => {
   const events = 128;
   const { node, client } = await start({ events, bytes: 64 * 1024 });
   node.batchesPerMessage = 1;
