@@ -21,7 +21,7 @@ function rewritesJournalMarker(rewrite: (marker: JournalMarker, boot: number) =>
 
 export const PLANTED_STALE_FILE_BUGS: Readonly<Record<string, Planted>> = {
   "the journal's marker is not checked against its content": {
-    foundWith: 1,
+    foundWith: 8,
     steps: 4000,
     bug: rewritesJournalMarker(({ salt: _, ...marker }) => marker),
   },
