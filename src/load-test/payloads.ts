@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 
-/** Larger than any event, and than the window of a compressor. */
+/** Larger than any event and than a compressor's window. */
 const NOISE_BYTES = 24 * 1024 * 1024;
 
 let noise: Buffer | undefined;

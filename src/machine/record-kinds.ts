@@ -1,6 +1,6 @@
 import { FlotillaError } from '../base/index.js';
 
-/** Every cluster begins with it. */
+/** The initial active version of every cluster. */
 export const FIRST_VERSION = 1;
 
 /** The cluster version of release 0.2.0. Versions 2 and 3 belong to release a8c31cb and never become active. */
@@ -9,31 +9,30 @@ export const VERSION_4 = 4;
 /** The cluster version of release 0.3.0. */
 export const VERSION_5 = 5;
 
-/** How records of a kind come into the log. */
+/** The rules for appending records of one kind. */
 export interface RecordKindTraits {
-  /** What stands for the kind in a record's envelope. Never given to another kind. */
+  /** The kind's code in the record header. Never reused. */
   readonly code: number;
-  /**
-   * The version that must be active before one is proposed: a member that does not know the kind would have to stop.
-   */
+  /** The version that must be active before this kind is proposed, because older members would have to stop. */
   readonly since: number;
-  /** Commands of the kind that arrive together share a record; absent: each has one of its own. */
+  /** Whether commands that arrive together share one record. By default, each command gets a separate record. */
   readonly isShared?: true;
   /**
-   * It bears the time at which it is appended: it waits until that is known, or goes without; absent: it bears none.
+   * Whether the record is stamped with its append time. With `needed`, it waits until the time is known. With `where
+   * known`, it does not wait.
    */
   readonly time?: 'needed' | 'where known';
-  /** It is taken although disks are full, because it frees space or takes next to none. */
+  /** Whether it is accepted when disks are full, because it frees space or uses very little. */
   readonly isTakenUnderPressure?: true;
 }
 
-/** What the log of every group holds, whatever runs on it. */
+/** The kinds that every Raft group uses, regardless of its state machine. */
 const GROUP_KINDS = {
   'no-op': { code: 0, since: 1 },
   configuration: { code: 1, since: 1 },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
-/** The kinds that a stream's machine knows. */
+/** The kinds of the stream state machine. */
 const STREAM_KINDS = {
   events: { code: 2, since: 1, isShared: true, time: 'needed' },
   settings: { code: 3, since: 1, isTakenUnderPressure: true },
@@ -48,7 +47,7 @@ const STREAM_KINDS = {
   'snapshot-discard': { code: 28, since: VERSION_5, isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
-/** The kinds that the cluster's machine knows. */
+/** The kinds of the cluster state machine. */
 const CLUSTER_KINDS = {
   cluster: { code: 7, since: 1, isTakenUnderPressure: true },
   member: { code: 8, since: 1, isTakenUnderPressure: true },
@@ -71,7 +70,6 @@ const CLUSTER_KINDS = {
   'user-deleted': { code: 32, since: 1, isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
-/** All kinds of records: those of every group, and those of each state machine. */
 export const RECORD_KINDS = { ...GROUP_KINDS, ...STREAM_KINDS, ...CLUSTER_KINDS };
 
 export type RecordKind = keyof typeof RECORD_KINDS;
@@ -88,12 +86,12 @@ const BY_CODE: ReadonlyMap<number, RecordKind> = new Map(
   (Object.keys(RECORD_KINDS) as RecordKind[]).map((kind) => [RECORD_KINDS[kind].code, kind]),
 );
 
-/** Undefined where a newer version has registered it. */
+/** Returns undefined for a code that was added by a newer version. */
 export function recordKindOf(code: number): RecordKind | undefined {
   return BY_CODE.get(code);
 }
 
-/** Why records of this kind may not be proposed yet; undefined where they may. */
+/** Returns an UPGRADE_NEEDED error if the active version does not allow this kind yet. */
 export function refusalOfKind(
   kind: RecordKind,
   activeVersion: number,

@@ -1,7 +1,7 @@
 import type { ActorId, Counter, FlotillaError, LogIndex, Term } from '../base/index.js';
 import type { RecordKind } from './record-kinds.js';
 
-/** What a state machine needs of a committed log record; LogRecord of src/wire is one. */
+/** The fields of a committed record that a state machine needs. `LogRecord` in src/wire satisfies it. */
 export interface CommittedRecord {
   readonly kind: RecordKind;
   readonly index: LogIndex;
@@ -13,35 +13,35 @@ export interface CommittedRecord {
   readonly payload: Uint8Array;
 }
 
-/** What is proposed to a Raft group; its state machine knows what more there is to it. */
+/** A proposal to a Raft group. Each state machine extends it with its own fields. */
 export interface Command {
   readonly kind: RecordKind;
-  /** The node that took it in. */
+  /** The node that accepted the command. */
   readonly actor: ActorId;
   readonly payloadBytes: number;
   /** The bytes that compression saves. They count towards the size limit of an entry. */
   readonly savedBytes?: number;
   readonly eventCount: number;
-  /** Nothing is looked up for it: it is appended whatever the state is. */
+  /** Whether the command is appended regardless of the state, without any lookup. */
   readonly isUnconditional?: boolean;
-  /** UTC milliseconds, as its record's log time; absent: when it is appended. */
+  /** Overrides the record's log time, in UTC milliseconds. Defaults to the time of the append. */
   readonly appendedMs?: number;
 }
 
-/** Where a command stands once it is committed. */
+/** The position of a committed command. */
 export interface Proposed {
-  /** Counter of its first event, or of the next one where it has none. */
+  /** The counter of its first event, or of the next event if it has none. */
   readonly firstCounter: Counter;
-  /** The node that took it in; of a batch that was sent again, the first time. */
+  /** The node that accepted the command. For a retried batch, the node that accepted the first attempt. */
   readonly actor: ActorId;
   readonly index: LogIndex;
   readonly term: Term;
 }
 
 /**
- * What a leader does with a command. `wait`: the answer depends on a record that may never be committed; ask again when
- * that record has taken effect. `isCertain`: what is there stays there; but that something is not there, a leader knows
- * only while a majority follows it.
+ * The leader's decision on a command. `wait` means that the outcome depends on an uncommitted record, so the command
+ * must be decided again once that record is applied. `isCertain` marks a rejection that holds even on a stale leader.
+ * Other rejections depend on something being absent, and are valid only while a majority still follows the leader.
  */
 export type Decision =
   | { readonly kind: 'append' }
@@ -50,25 +50,25 @@ export type Decision =
   | { readonly kind: 'refuse'; readonly error: FlotillaError; readonly isCertain: boolean };
 
 /**
- * A leader's decisions about commands in one term, against its whole log: the state, and what it has appended since.
- * Whatever a caller is told of a command that was not appended depends on committed records only.
+ * Decides which commands a leader appends during one term, based on the applied state and the records appended since.
+ * The response to a command that is not appended depends only on committed records.
  */
 export interface Admission<C extends Command, M> {
   decide(command: C, machine: M): Decision;
-  /** The command stands in the log. */
+  /** Called after the command is appended to the log. */
   appended(command: C, place: CommandPlace): void;
-  /** Records up to `index` have taken effect. */
+  /** Called after the records up to `index` are applied. */
   applied(index: LogIndex): void;
 }
 
-/** Where a command stands in the leader's log. */
+/** The position of a command in the leader's log. */
 export interface CommandPlace {
   readonly index: LogIndex;
-  /** Counter of its first event, or of the next one where it has none. */
+  /** The counter of its first event, or of the next event if it has none. */
   readonly firstCounter: Counter;
 }
 
-/** Where the commands of a record stand, and when they were stamped. */
+/** The first event counter and the timestamp for the commands of a record. */
 export interface RecordPlace {
   readonly firstCounter: Counter;
   /** UTC milliseconds. */
@@ -76,37 +76,40 @@ export interface RecordPlace {
 }
 
 /**
- * What runs on a Raft group: one state, reached by applying the committed records in the order of the log, and the
- * same on every node that has applied as many. No clock, no chance and no option of a node has a say in it.
+ * A replicated state machine. Nodes that have applied the same committed records have the same state, so it must not
+ * depend on clocks, randomness or node configuration.
  */
 export interface StateMachine {
-  /** Index of the last record that was applied; 0 before the first. */
+  /** The index of the last applied record, or 0 if there is none. */
   readonly appliedIndex: LogIndex;
-  /** Up to this record only members that lag behind need the log, and a snapshot does for these. */
+  /**
+   * The log may be compacted up to this index. Only lagging members need those records, and they can use a snapshot.
+   */
   readonly expendableIndex: LogIndex;
-  /** Takes the next committed record. Throws UPGRADE_NEEDED where a newer version wrote it. */
+  /** Applies the next committed record. Throws UPGRADE_NEEDED if a newer version wrote it. */
   apply(record: CommittedRecord): void;
-  /** Equal states have equal bytes. */
+  /** Serializes the state. Equal states produce identical bytes. */
   encode(): Uint8Array;
   /**
-   * The same in steps that take a millisecond or two each: the state as of the first one, whatever is applied between
-   * them. Absent where no state of this kind is large.
+   * Like `encode`, but yields every millisecond or two. The result is the state at the first step, even if records are
+   * applied between steps. State machines whose state is always small omit it.
    */
   encodeInSteps?(): Generator<void, Uint8Array>;
 }
 
-/** A kind of state machine: how one is made, and how its commands become records. */
+/** Defines how to create a state machine and how to encode its commands as records. */
 export interface MachineKind<C extends Command, M extends StateMachine> {
-  /** As a group's files name it. */
+  /** The name stored in the Raft group's files. */
   readonly name: string;
-  /** As of an empty log. */
+  /** Creates the state of an empty log. */
   initial(): M;
   /**
-   * The inverse of encode, of bytes with a verified checksum. Throws UPGRADE_NEEDED where a newer version wrote them.
+   * The inverse of `encode`. The checksum must already be verified. Throws UPGRADE_NEEDED if a newer version wrote the
+   * bytes.
    */
   decode(bytes: Uint8Array): M;
-  /** Makes the admission of a leader's new term. */
+  /** Creates the admission control for a leader's new term. */
   admission(term: Term): Admission<C, M>;
-  /** Writes the payload of the record that holds these commands: one, or several of a shared kind. */
+  /** Writes the payload of a record. Only a shared kind can have more than one command. */
   write(payload: Uint8Array, commands: readonly C[], place: RecordPlace): void;
 }

@@ -1,42 +1,42 @@
 import { FlotillaError, LIMITS, type Permission, type RateLimit } from '../../base/index.js';
 
 interface AccountState {
-  /** As the log names its holder. */
+  /** Identifies the account in logs. */
   readonly name: string;
   readonly permissions: readonly Permission[];
-  /** What it may do in a time, in place of what a node lets every one do; absent: nothing else. */
+  /** Overrides the node's default rate limits for this account. */
   readonly rateLimits?: readonly RateLimit[];
-  /** UTC milliseconds, by the clock of the leader then. */
+  /** UTC milliseconds, by the leader's clock. */
   readonly createdMs: number;
 }
 
-/** What a program shows to be let in. */
+/** A credential that a program authenticates with. */
 export interface ApiKey extends AccountState {
-  /** SHA-256 of the secret, 64 hexadecimal digits: the secret itself is nowhere. */
+  /** The SHA-256 of the secret, as 64 hexadecimal digits. The secret itself is never stored. */
   readonly hash: string;
   /**
-   * Earlier secrets, the oldest first, and until when they are good, UTC milliseconds. There may be several, because a
-   * rotation is repeated where its answer was lost.
+   * Previous secrets, oldest first, with their expiry in UTC milliseconds. There can be several, because a rotation is
+   * retried if its response is lost.
    */
   readonly previous?: readonly { readonly hash: string; readonly untilMs: number }[];
 }
 
 export interface NewSecret extends Pick<ApiKey, 'name' | 'hash'> {
-  /** 0: earlier secrets end at once, whatever the clock of a node says. */
+  /** When previous secrets expire. 0 expires them immediately, regardless of any node's clock. */
   readonly previousUntilMs: number;
 }
 
-/** A person that logs in. */
+/** An account that logs in with a password. */
 export interface User extends AccountState {
-  /** What scrypt made of the password, with its salt and costs: the password itself is nowhere. */
+  /** The scrypt hash with its salt and cost parameters. The password itself is never stored. */
   readonly passwordHash: string;
 }
 
-/** Everything that can be let in, as the cluster's state has it. */
+/** All accounts in the cluster state. */
 export interface Accounts {
-  /** In the order in which they were made. */
+  /** In creation order. */
   readonly apiKeys: readonly ApiKey[];
-  /** Likewise. */
+  /** In creation order. */
   readonly users: readonly User[];
 }
 
@@ -45,21 +45,21 @@ export interface AccountName {
 }
 
 export interface NewPassword extends Pick<User, 'name' | 'passwordHash'> {
-  /** The hash of the password that its user has shown; absent: whichever it has. */
+  /** If set, the change is accepted only if this is still the user's password hash. */
   readonly replaces?: string | undefined;
 }
 
-/** Names are compared without regard to case. Undefined where there is none. */
+/** Finds an account by name, ignoring case. */
 export function accountNamed<Account extends AccountName>(all: readonly Account[], name: string): Account | undefined {
   return all.find((each) => each.name.toLowerCase() === name.toLowerCase());
 }
 
-/** Who fails to log in is not told whether there is such a user. */
+/** The error for a failed login. It does not reveal whether the user exists. */
 export function wrongPassword(): FlotillaError {
   return new FlotillaError('UNAUTHENTICATED', 'user, password: invalid user name or password');
 }
 
-/** Why there can be no further one of this name. */
+/** Returns an error if the name is taken or the account limit is reached. */
 export function refusalOfAccount(
   what: 'API key' | 'user',
   all: readonly AccountName[],

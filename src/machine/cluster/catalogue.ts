@@ -1,75 +1,78 @@
 import { type ActorId, firstWhere, type GroupId, type Seat } from '../../base/index.js';
 import type { InitialSettings } from '../stream/index.js';
 
-/** A stream of the cluster, and the Raft group that it runs on. */
+/** A stream and the Raft group that it runs on. */
 export interface CatalogueEntry {
   readonly name: string;
-  /** Never given to another stream. */
+  /** Never reused for another stream. */
   readonly group: GroupId;
   /** 32 hexadecimal digits. */
   readonly incarnation: string;
-  /** Absent: it is on every member. */
+  /** Absent if every member has a replica. */
   readonly placement?: Placement;
-  /** What its first leader gives it; absent: none. What is in force is in the stream's own log. */
+  /** The settings that the stream's first leader applies. The current settings are in the stream's own log. */
   readonly initialSettings?: InitialSettings;
-  /** The member that fills it with a backup: until it has, nobody else has a replica. Absent: the stream is there. */
+  /** The member that is restoring the stream from a backup. No other member has a replica until it finishes. */
   readonly restoredBy?: ActorId;
 }
 
-/** Where the replicas of a stream are. */
+/** The desired placement of a stream's replicas. */
 export interface Placement {
-  /** So many were asked for; there are fewer where the cluster has fewer members. */
+  /** The requested number of replicas. A cluster with fewer members has fewer. */
   readonly wanted: number;
-  /** The actors that have one, or are to get one. */
+  /** The members that have a replica or are assigned one. */
   readonly replicas: readonly ActorId[];
-  /** Of these, the one that leads where it can. */
+  /** The preferred leader, one of `replicas`. */
   readonly leader: ActorId;
   /**
-   * The members of its group before the first record, none for a stream that was restored: a replica of one of them
-   * begins with these …
+   * The Raft configuration before the first record, which the founders' replicas start with. Empty for a restored
+   * stream.
    */
   readonly founders: readonly Seat[];
-  /** … but for the replicas that came later: a founder from which the stream has moved away is one like others. */
+  /**
+   * Replicas that were added later and start without that configuration. This includes a founder that lost its replica
+   * and was assigned a new one.
+   */
   readonly later: readonly ActorId[];
-  /** The members from which it has moved away; absent: it has never moved. */
+  /** Members that previously had a replica. Absent if the stream has never moved. */
   readonly former?: readonly ActorId[];
 }
 
-/** A stream that is to be made: what the machine makes of it is a {@link CatalogueEntry}. */
+/** A request to create a stream. The state machine turns it into a {@link CatalogueEntry}. */
 export interface NewStream extends Pick<CatalogueEntry, 'name' | 'incarnation' | 'initialSettings' | 'restoredBy'> {
   readonly replicas: number;
-  /** Members that could not be reached: they get a replica only where there is nobody else. */
+  /** Unreachable members, which get a replica only if no other member can take it. */
   readonly unreachable: readonly ActorId[];
-  /** It decides among members with equally many replicas. Absent: no member has told. */
+  /** Breaks ties between members with the same number of replicas. Absent if no member reported its usage. */
   readonly storedMebibytes?: StoredMebibytes;
 }
 
-/** What the replicas of each member take on its disk, by actor id. A member that has not told is absent. */
+/** The disk space used by each member's replicas, by actor id. Members that did not report it are omitted. */
 export type StoredMebibytes = Readonly<Record<number, number>>;
 
 interface Catalogue {
-  /** Ascending by group, which is the order in which they were made. */
+  /** Sorted by Raft group id, which is creation order. */
   readonly streams: readonly CatalogueEntry[];
 }
 
-/** The stream of this name, without regard to case; undefined where there is none. */
+/** Finds a stream by name, ignoring case. */
 export function streamNamed({ streams }: Catalogue, name: string): CatalogueEntry | undefined {
   const sought = name.toLowerCase();
   return streams.find((entry) => entry.name.toLowerCase() === sought);
 }
 
-/** The stream that runs on a group; undefined where there is none, or not yet. */
+/** Finds the stream that runs on a Raft group. */
 export function streamOf({ streams }: Catalogue, group: GroupId): CatalogueEntry | undefined {
   const entry = streams[firstWhere(streams, (each) => each.group >= group)];
   return entry?.group === group ? entry : undefined;
 }
 
-/** Whether a member has a replica of a stream, or is to get one. */
+/** Whether a member has a replica of a stream or is assigned one. */
 export function isHeldBy({ placement }: CatalogueEntry, actor: ActorId): boolean {
   return placement === undefined || placement.replicas.includes(actor);
 }
 
-/** Whether the configuration of a stream's group may name a member: no other stream has to let it go. */
+/** Whether a stream's Raft configuration might list a member. Removing the member only has to wait for such streams. */
 export function mayName(entry: CatalogueEntry, actor: ActorId): boolean {
   return isHeldBy(entry, actor) || entry.placement?.former?.includes(actor) === true;
 }

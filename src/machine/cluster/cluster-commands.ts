@@ -4,13 +4,13 @@ import type { Command } from '../state-machine.js';
 import type { AccountName, Accounts, ApiKey, NewPassword, NewSecret, User } from './accounts.js';
 import type { CatalogueEntry, NewStream } from './catalogue.js';
 
-/** A member, as the cluster's state has it. */
+/** A member's entry in the cluster state. */
 export interface ClusterMember extends Member {
-  /** It is being taken out of every group's configuration; absent: it stays. */
+  /** Set while the member is being removed from all Raft configurations. */
   readonly isLeaving?: true;
-  /** The leader has not been linked with it for long: others get what it has of streams; absent: it is there. */
+  /** Set if the leader has been unable to reach the member for a long time. Its replicas move to other members. */
   readonly isAway?: true;
-  /** An operator wants it to lead nothing; absent: it may. */
+  /** Set if an operator has barred the member from leading any Raft group. */
   readonly isDrained?: true;
 }
 
@@ -20,45 +20,45 @@ export type KeyPins = Readonly<Record<string, string>>;
 /** In {@link KeyPins}: the member has not presented a key yet. */
 export const UNPINNED = '';
 
-/** What the cluster's committed records have led to. */
+/** The result of applying the committed records of group 0. */
 export interface ClusterState extends Accounts {
-  /** 32 hexadecimal digits; empty until the founding record has taken effect. */
+  /** 32 hexadecimal digits, or empty until the founding record is applied. */
   readonly clusterId: string;
-  /** The version whose kinds of records may be proposed: every member knows them. Never goes back. */
+  /** The version that all members support, which determines the record kinds that may be proposed. Never decreases. */
   readonly activeVersion: number;
   /** Present if the cluster was founded by release a8c31cb and has been migrated. */
   readonly isMigrated?: true;
   /** Lists every member that such a cluster had when it was migrated. */
   readonly migratedKeys?: KeyPins;
-  /** Ascending by actor. */
+  /** Sorted by actor id. */
   readonly members: readonly ClusterMember[];
-  /** For the members that were taken in last, ascending by index. */
+  /** The vouchers of the most recently added members, sorted by index. */
   readonly vouchers: readonly Voucher[];
-  /** The catalogue, in the order in which the streams were made. */
+  /** The stream catalogue, in creation order. */
   readonly streams: readonly CatalogueEntry[];
-  /** What the next stream gets. All below it were given out, and none is ever given out again. */
+  /** The Raft group id of the next stream. Lower ids are never reused. */
   readonly nextGroup: GroupId;
-  /** Unreachable members that held back the last balancing: it is repeated when one of them is back. Absent: none. */
+  /** Unreachable members that limited the last rebalancing, which runs again when one of them returns. */
   readonly awaited?: readonly ActorId[];
 }
 
-/** Begins a cluster; another one than before only where an operator has forced a new cluster. */
+/** Founds a cluster. The cluster id changes only if an operator forces a new cluster. */
 export type Founding = Pick<ClusterState, 'clusterId' | 'members' | 'streams'>;
 
-/** A stream, by its group: a name may be another stream's by the time that the record takes effect. */
+/** Identifies a stream by its Raft group, because its name may be reused before the record is applied. */
 export interface StreamOfGroup {
   readonly group: GroupId;
 }
 
-/** What has become of a stream that a member was to fill with a backup. */
+/** The outcome of restoring a stream from a backup. */
 export interface RestoredStream extends StreamOfGroup {
-  /** All of it is there; else none of it will be. */
+  /** Whether the restore completed. If not, the stream is deleted. */
   readonly isWhole: boolean;
 }
 
-/** What a record says after which the streams are balanced. */
+/** The common field of records that trigger a rebalancing. */
 export interface Balancing {
-  /** The members that the leader was not linked with: they get replicas only where others lack. Absent: none. */
+  /** Members that the leader could not reach. They get replicas only if no other member can take them. */
   readonly unreachable?: readonly ActorId[];
 }
 
@@ -79,26 +79,26 @@ export interface TakenIn {
 export interface ClusterContents {
   readonly cluster: Founding;
   readonly member: TakenIn & Balancing;
-  /** A member has another address than before. */
+  /** Changes a member's address. */
   readonly 'member-address': Member;
-  /** A member is to be taken out of all configurations. */
+  /** Starts removing a member from all Raft configurations. */
   readonly 'member-leaving': Seat & Balancing;
-  /** No configuration names it any more. */
+  /** Completes the removal once no Raft configuration lists the member. */
   readonly 'member-left': Seat;
-  /** A member has been gone for long, or is there again. */
+  /** Marks a member as unreachable for a long time, or as reachable again. */
   readonly 'member-away': AwayMember & Balancing;
-  /** A member is to lead nothing, or may lead again. */
+  /** Bars a member from leading, or allows it again. */
   readonly 'member-drained': DrainedMember;
   /** Pins the key of a migrated member, unless one is pinned already. */
   readonly 'member-key': { readonly instance: string; readonly fingerprint: string };
   readonly 'active-version': { readonly version: number };
-  /** A stream begins, on a group and on members that the state chooses. */
+  /** Creates a stream. The state machine chooses its Raft group and placement. */
   readonly stream: NewStream;
-  /** A stream ends, with all that it holds; its name is free. */
+  /** Deletes a stream with all its data and frees its name. */
   readonly 'stream-deleted': StreamOfGroup;
-  /** A stream that was being restored can be used, or there is no such stream any more. */
+  /** Makes a restored stream usable, or deletes it if the restore failed. */
   readonly 'stream-restored': RestoredStream;
-  /** Members get an even share of the streams, and of leading them. */
+  /** Distributes replicas and leaders evenly across the members. */
   readonly balance: Balancing;
   readonly 'api-key': ApiKey;
   readonly 'api-key-secret': NewSecret;
@@ -116,15 +116,15 @@ type CommandOf<Kind extends ClusterKind> = Command & {
   readonly payload: Uint8Array;
 };
 
-/** Takes a node in. `predecessor`: the instance whose seat it may take, where its actor id has one. */
+/** Adds a member. If its actor id is taken, `predecessor` is the instance that it may replace. */
 export type MemberCommand = CommandOf<'member'> & { readonly predecessor?: string };
 
-/** What can be proposed to the cluster's group. */
+/** A command for group 0. */
 export type ClusterCommand =
   | MemberCommand
   | { [Kind in Exclude<ClusterKind, 'member'>]: CommandOf<Kind> }[Exclude<ClusterKind, 'member'>];
 
-/** Those that the state may refuse. */
+/** The kinds that the leader may reject, depending on the state. */
 const CONDITIONAL: ReadonlySet<ClusterKind> = new Set([
   'member',
   'member-leaving',
@@ -139,9 +139,7 @@ const CONDITIONAL: ReadonlySet<ClusterKind> = new Set([
   'user-deleted',
 ]);
 
-/**
- * The others are appended whatever the state is: where such a command has nothing to say any more, it changes nothing.
- */
+/** Builds a command. Unconditional kinds are appended regardless of the state, and are no-ops if they are obsolete. */
 export function clusterCommand<Kind extends ClusterKind>(
   kind: Kind,
   actor: ActorId,

@@ -8,9 +8,9 @@ import { standingOf } from './placement.js';
 
 const APPEND: Decision = { kind: 'append' };
 
-/** A leader's decisions about the cluster's commands, each on a state in which all before it are in force. */
+/** Admits cluster commands on the leader, one at a time, so each is checked against the effects of all earlier ones. */
 export class ClusterAdmission implements Admission<ClusterCommand, ClusterMachine> {
-  /** The last record that was appended in this term and has not taken effect. */
+  /** The last record of this term that is not applied yet. */
   private open: LogIndex | undefined;
 
   decide(command: ClusterCommand, { state }: ClusterMachine): Decision {
@@ -90,7 +90,7 @@ function refusalOfStream({ name }: NewStream, state: ClusterState): FlotillaErro
 function refusalOfRestored({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
   const restoredBy = streamOf(state, group)?.restoredBy;
   if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is no longer being restored');
-  // It has the only copy, and may have been told to stop by now.
+  // The restoring node has the only copy, and may already have been told to stop if it is leaving.
   if (!isWhole || standingOf(state.members).staying.includes(restoredBy)) return undefined;
   return new FlotillaError('NOT_READY', `actor ${restoredBy} is being removed: restore the stream at another node`);
 }
@@ -104,7 +104,7 @@ function refusalOfMember({ content, predecessor }: MemberCommand, state: Cluster
   return new FlotillaError('MEMBERSHIP_CHANGING', 'another node was added at the same time; try again');
 }
 
-/** What a node is told that comes with another data directory than the member of its name. `where`: a member. */
+/** The error message for a node whose actor id belongs to another data directory. `where` is a member's address. */
 export function actorIsTaken({ actor }: Member, where: string): string {
   return (
     `actor id ${actor} is taken by another data directory in the cluster of ${where}. Start this node on ` +
@@ -113,7 +113,7 @@ export function actorIsTaken({ actor }: Member, where: string): string {
   );
 }
 
-/** What runs on the group of the cluster. */
+/** The state machine definition for group 0. */
 export const CLUSTER_KIND: MachineKind<ClusterCommand, ClusterMachine> = {
   name: 'cluster',
   initial: () => ClusterMachine.initial(),

@@ -31,7 +31,7 @@ import {
 } from './cluster-commands.js';
 import { balanced, placeFor, withLeaders, withoutFormer } from './placement.js';
 
-/** What the records of the cluster's group mean: the members, the active version and the catalogue of streams. */
+/** The state machine of group 0: members, accounts, the active version and the stream catalogue. */
 export class ClusterMachine implements StateMachine {
   private current: ClusterState;
   private index: LogIndex;
@@ -52,7 +52,7 @@ export class ClusterMachine implements StateMachine {
     return new ClusterMachine({ ...state, activeVersion: VERSION_4, isMigrated: true, migratedKeys }, logIndex(1));
   }
 
-  /** The inverse of {@link encode}. Throws UPGRADE_NEEDED where a newer version wrote the bytes. */
+  /** The inverse of {@link encode}. Throws UPGRADE_NEEDED if a newer version wrote the bytes. */
   static decode(bytes: Uint8Array): ClusterMachine {
     const { index, ...state } = decodeContent<ClusterState & { index: LogIndex }>('the state of a cluster', bytes);
     return new ClusterMachine(state, index);
@@ -66,12 +66,12 @@ export class ClusterMachine implements StateMachine {
     return this.index;
   }
 
-  /** The state is all that there is to know. */
+  /** The state is self-contained, so no applied record needs to be retained. */
   get expendableIndex(): LogIndex {
     return this.index;
   }
 
-  /** Another object after each record that changed something. */
+  /** Immutable. A record that changes the state replaces this object. */
   get state(): ClusterState {
     return this.current;
   }
@@ -150,20 +150,20 @@ function balancedAfter<Content>(
   return balanced(change(state, content), content.unreachable);
 }
 
-/** Each of a new cluster's first leaders says so. */
+/** Idempotent, because each of a new cluster's first leaders may propose the founding record. */
 function founded(state: ClusterState, { clusterId, members, streams }: Founding): ClusterState {
   if (clusterId === state.clusterId) return state;
   const nextGroup = groupId(Math.max(state.nextGroup, ...streams.map(({ group }) => group + 1)));
   return { ...state, clusterId, members: inOrder(members), vouchers: [], streams, nextGroup };
 }
 
-/** The admission has let in only a name that was free. */
+/** Admission has already checked that the name is free. */
 function created(state: ClusterState, asked: NewStream): ClusterState {
   const { replicas, unreachable, storedMebibytes, ...stream } = asked;
   const group = state.nextGroup;
   const { restoredBy } = stream;
   const place = placeFor(state, asked);
-  // The replicas of a restored stream are copies of the first one, which has its members from that node.
+  // A restored stream has no founders. Its replicas copy the Raft configuration from the restoring node.
   const founders = state.members
     .filter(({ actor }) => restoredBy === undefined && place.replicas.includes(actor))
     .map(({ actor, instance }) => ({ actor, instance }));
@@ -171,13 +171,13 @@ function created(state: ClusterState, asked: NewStream): ClusterState {
   return { ...state, streams: [...state.streams, entry], nextGroup: groupId(group + 1) };
 }
 
-/** By its group: the name may be another stream's by the time that the record takes effect. */
+/** Deletes by Raft group id, because the name may be reused before the record is applied. */
 function deleted(state: ClusterState, group: GroupId): ClusterState {
   if (streamOf(state, group) === undefined) return state;
   return { ...state, streams: state.streams.filter((entry) => entry.group !== group) };
 }
 
-/** The admission has let it in only where the stream is being restored. */
+/** Admission has already checked that the stream is being restored. */
 function restored(state: ClusterState, { group, isWhole }: RestoredStream): ClusterState {
   const entry = streamOf(state, group);
   if (entry === undefined || !isWhole) return deleted(state, group);
@@ -194,7 +194,7 @@ function rotated(apiKeys: readonly ApiKey[], { name, hash, previousUntilMs: unti
   });
 }
 
-/** A node takes the place of whatever had its actor id before. */
+/** Adds a member, replacing any previous one with the same actor id. */
 function takenIn(state: ClusterState, { member, voucher }: TakenIn): ClusterState {
   const { members, vouchers } = state;
   if (members.some((other) => sameSeat(other, member))) return state;
@@ -236,7 +236,7 @@ function activated(state: ClusterState, version: number): ClusterState {
   return version > state.activeVersion ? { ...state, activeVersion: version } : state;
 }
 
-/** The same state where there is no such member, or it stays as it is. */
+/** Updates one member. Returns the same state object if the member is unknown or unchanged. */
 function withMember(state: ClusterState, seat: Seat, change: (known: ClusterMember) => ClusterMember): ClusterState {
   const known = state.members.find((member) => sameSeat(member, seat));
   const next = known === undefined ? undefined : change(known);

@@ -1,3 +1,5 @@
+/** The replicated state machine of group 0, which holds the cluster's members, accounts and stream placement. */
+
 export { encodeContent } from '../content.js';
 export {
   type Accounts,

@@ -3,15 +3,15 @@ import { isHeldBy, type NewStream, type Placement, type StoredMebibytes, streamO
 import type { ClusterMember, ClusterState } from './cluster-commands.js';
 
 /*
- * Where streams go. All members decide it for themselves, from the same state and with the same outcome: what these
- * functions say may only change together with the active version.
+ * Stream placement. Every member computes it from the same state and must get the same result, so the behavior of these
+ * functions may only change together with the active version.
  */
 
 type Placed = Pick<ClusterState, 'members' | 'streams'>;
 
 /**
- * Gives a new stream to the members with the fewest replicas, and among equals to those that store least. Unreachable
- * and drained members get it only where others lack. A member that restores the stream has it already, and leads it.
+ * Places a new stream on the members with the fewest replicas, breaking ties by disk usage. Unreachable and drained
+ * members are a last resort. A member that restores the stream always gets a replica and becomes its leader.
  */
 export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'founders'> {
   const { replicas: wanted, unreachable, storedMebibytes, restoredBy: first } = stream;
@@ -22,10 +22,9 @@ export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'fou
 }
 
 /**
- * Gives each stream the replicas that it lacks, as after one of its members has left, and each member its share of the
- * replicas and of leading. No more replicas move than have to. Members that are `unreachable` get replicas only where
- * others lack: a move to one of them would not end, and would hold up the member that it comes from. Where more would
- * move with them, the state names them as `awaited`.
+ * Replaces missing replicas, for example after a member has left, and evens out replicas and leaders with as few moves
+ * as possible. `unreachable` members get replicas only as a last resort, because a move to them would never finish and
+ * would block the source member. If they prevent further moves, the state lists them in `awaited`.
  */
 export function balanced(state: ClusterState, unreachable: readonly ActorId[] = []): ClusterState {
   const next = balancedWithout(state, unreachable);
@@ -38,7 +37,7 @@ function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): 
   const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
   const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
-  // A removal is no reason to take from them either: they may have the only replica.
+  // A removal does not move replicas off unreachable members either, because they may have the only copy.
   const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
@@ -47,7 +46,7 @@ function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): 
   return withLeaders(replaced(complete, load, level));
 }
 
-/** No configuration names a member that has left. */
+/** Drops a removed member from all `former` lists, since no Raft configuration lists it any longer. */
 export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState {
   return placedAnew(state, (placement) => {
     const { former = [] } = placement;
@@ -55,7 +54,7 @@ export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState
   });
 }
 
-/** Gives each member its share of leading, and nothing to lead to one that can't, while another has a replica. */
+/** Evens out the preferred leaders. A drained or absent member leads only if no other replica can. */
 export function withLeaders(state: ClusterState): ClusterState {
   const standing = standingOf(state.members);
   const { leaders } = loadsIn(state);
@@ -66,11 +65,11 @@ export function withLeaders(state: ClusterState): ClusterState {
     leaders.change([leader], [least]);
     return { ...placement, leader: least };
   });
-  // Each round brings the members closer together, so there is a last one.
+  // Each round reduces the imbalance, so the recursion terminates.
   return next === state ? state : withLeaders(next);
 }
 
-/** Those that are to lead a group in the place of a member, the first of them where it can; none: it goes on. */
+/** The members that `leader` should transfer leadership to, best first. Empty if it should remain the leader. */
 export function successorsOf(state: ClusterState, group: GroupId, leader: ActorId): readonly ActorId[] {
   const stream = streamOf(state, group);
   const preferred = [stream?.placement?.leader ?? leader].filter((actor) => actor !== leader);
@@ -83,18 +82,18 @@ export function isDrained({ members }: Pick<ClusterState, 'members'>, actor: Act
   return members.some((member) => member.actor === actor && member.isDrained === true);
 }
 
-/** How a stream's place in one state differs from that in an earlier one. */
+/** The change in a stream's placement between two states. */
 export interface StreamMove {
   readonly stream: string;
-  /** Members that lose their replica, and those that get one. */
+  /** The members that lose a replica (`from`) and those that gain one (`to`). */
   readonly from: readonly ActorId[];
   readonly to: readonly ActorId[];
-  /** Equal where that stays. */
+  /** Equal to `leader` if the leader is unchanged. */
   readonly formerLeader: ActorId;
   readonly leader: ActorId;
 }
 
-/** What has moved between two states, of the streams that are in both. */
+/** Lists the placement changes of the streams that exist in both states. */
 export function movesBetween(before: ClusterState, after: ClusterState): StreamMove[] {
   return after.streams.flatMap(({ name: stream, group, placement }) => {
     const was = streamOf(before, group)?.placement;
@@ -105,13 +104,13 @@ export function movesBetween(before: ClusterState, after: ClusterState): StreamM
   });
 }
 
-/** What can be asked of the members. Each list is a part of the next. */
+/** Members grouped by availability. Each list is a subset of the next. */
 export interface Standing {
-  /** They can lead. */
+  /** Members that can lead. */
   readonly fit: readonly ActorId[];
-  /** Drained ones too. */
+  /** Also includes drained members. */
   readonly there: readonly ActorId[];
-  /** Also those that are away. */
+  /** Also includes absent and unreachable members, but not leaving ones. */
   readonly staying: readonly ActorId[];
 }
 
@@ -123,15 +122,15 @@ export function standingOf(members: readonly ClusterMember[], unreachable: reado
   return { fit: actorsOf(fit), there: actorsOf(there), staying: actorsOf(staying) };
 }
 
-/** Those that are to lead a stream with these replicas; where none can, any of them. */
+/** The replicas that are best suited to lead, or all of them if none is available. */
 function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standing, 'staying'>): readonly ActorId[] {
   const among = [fit, there].map((actors) => replicas.filter((actor) => actors.includes(actor)));
   return among.find(({ length }) => length > 0) ?? replicas;
 }
 
 /**
- * A replica on a member that is away is given up where another member can take its place, and where there is a majority
- * that can copy it.
+ * Tops up a stream's replicas. A replica on an absent member is dropped only if another member can take it and a
+ * majority is available to copy from.
  */
 function completed(placement: Placement, standing: Standing, reachable: Standing, load: Load): readonly ActorId[] {
   const { replicas, wanted } = placement;
@@ -139,20 +138,20 @@ function completed(placement: Placement, standing: Standing, reachable: Standing
   const held = replicas.filter((actor) => staying.includes(actor));
   const kept = isLost(placement, standing, reachable) ? held : held.filter((actor) => there.includes(actor));
   const next = filled(kept, wanted, [reachable.fit, reachable.there, there, held], load);
-  // The last one stays where it is until somebody can take its place.
+  // The last replica stays in place until another member can take it.
   return next.length === 0 ? replicas : next;
 }
 
-/** Whether a stream has no majority that could copy it. */
+/** Whether a stream has no available majority to copy from. */
 function isLost({ replicas, former = [] }: Placement, { there, staying }: Standing, reachable: Standing): boolean {
   const held = replicas.filter((actor) => staying.includes(actor));
   const [away, down] = [without(held, there), without(held, reachable.there)];
-  // A move may not have begun: the members that it comes from vote then, and not those that are down.
+  // If a move has not started yet, its source members are still the voters, instead of the members that are down.
   const standIns = former.filter((actor) => reachable.there.includes(actor));
   return 2 * Math.max(away.length, down.length - standIns.length) >= replicas.length;
 }
 
-/** Members that have more than their share give to those that have less. */
+/** Moves replicas from members above their share to members below it. */
 function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>, load: Load): readonly ActorId[] {
   const excess = (actor: ActorId): number => load.of(actor) - (shares.get(actor) ?? load.of(actor));
   const givers = replicas.filter((actor) => excess(actor) > 0).sort((a, b) => excess(b) - excess(a));
@@ -165,19 +164,19 @@ function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>,
 }
 
 /**
- * How many replicas each member is to have. One pass over the streams gets there: as long as one member has more than
- * its share and another less, some stream is on the first and not on the second.
+ * The target number of replicas for each member. One pass over the streams reaches it: while one member is above its
+ * share and another below, some stream has a replica on the first but not on the second.
  */
 function sharesOf(actors: readonly ActorId[], load: Load): Map<ActorId, number> {
   const total = actors.reduce((sum, actor) => sum + load.of(actor), 0);
   const least = Math.floor(total / actors.length);
-  // Those that have most keep what can't be divided.
+  // The members with the most replicas keep the remainder.
   const withMore = total - least * actors.length;
   const ascending = load.least(actors, actors.length);
   return new Map(ascending.map((actor, at) => [actor, at < actors.length - withMore ? least : least + 1]));
 }
 
-/** Adds the least loaded of each tier, until there are as many as wanted, or no more. */
+/** Adds the least loaded members, tier by tier, until `wanted` is reached or none are left. */
 function filled(
   chosen: readonly ActorId[],
   wanted: number,
@@ -201,7 +200,7 @@ function replaced(state: ClusterState, load: Load, choose: (placement: Placement
   });
 }
 
-/** The same state where all placements stay the same. */
+/** Maps all placements. Returns the same state object if none changes. */
 function placedAnew(state: ClusterState, change: (placement: Placement) => Placement): ClusterState {
   const streams = state.streams.map((entry) => {
     const placement = entry.placement && change(entry.placement);
@@ -210,7 +209,7 @@ function placedAnew(state: ClusterState, change: (placement: Placement) => Place
   return streams.every((entry, position) => entry === state.streams[position]) ? state : { ...state, streams };
 }
 
-/** How many replicas each member has or is to get, and how many it is to lead; `default` does not count. */
+/** Counts the replicas and preferred leaders assigned to each member, excluding the stream `default`. */
 function loadsIn({ streams }: Placed, stored?: StoredMebibytes): { readonly replicas: Load; readonly leaders: Load } {
   const [replicas, leaders] = [new Load(stored), new Load()];
   for (const { placement } of streams) {
@@ -238,15 +237,15 @@ class Load {
     for (const actor of added) this.counts.set(actor, this.of(actor) + 1);
   }
 
-  /** At most `count` of these; of equals, those that store less, and then the lower actor ids. */
+  /** Returns up to `count` of the least loaded actors. Ties go to lower disk usage, then to the lower actor id. */
   least(actors: readonly ActorId[], count: number): ActorId[] {
     if (count <= 0) return [];
-    // A member that has not told is busy, or has just gone.
+    // A member that did not report its usage is busy or has just failed, so it sorts last.
     const stored = (actor: ActorId): number => this.stored[actor] ?? Number.MAX_SAFE_INTEGER;
     return [...actors].sort((a, b) => this.of(a) - this.of(b) || stored(a) - stored(b) || a - b).slice(0, count);
   }
 
-  /** The first of equals. */
+  /** Returns the least loaded actor, or the first one in a tie. */
   leastOf(actors: readonly ActorId[]): ActorId {
     return actors.reduce((least, actor) => (this.of(actor) < this.of(least) ? actor : least));
   }

@@ -1,7 +1,7 @@
 import { LIMITS, type LogIndex } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 
-/** What of a stream's events is meant, as its state keeps it; the terms are those of `FilterTerms` in src/wire. */
+/** An event filter as stored in the stream state. The fields match `FilterTerms` in src/wire. */
 export interface StoredFilter {
   readonly globs: readonly string[];
   readonly exclude: readonly string[];
@@ -10,17 +10,17 @@ export interface StoredFilter {
   readonly ignoreCase: boolean;
 }
 
-/** A filter that has a name on a stream. */
+/** A named filter on a stream. */
 export interface Channel {
   readonly name: string;
   readonly filter: StoredFilter;
-  /** The record that made it: a channel that is made anew under an old name is another one. */
+  /** The index of the record that created the channel. It distinguishes a recreated channel from its predecessor. */
   readonly madeAt: LogIndex;
 }
 
 /** The content of a `channel` record. */
 export type ChannelChange =
-  /** Makes a channel where there is none of that name. */
+  /** Ignored if the name is taken. */
   | { readonly action: 'create'; readonly name: string; readonly filter: StoredFilter }
   | { readonly action: 'delete'; readonly name: string };
 
@@ -35,13 +35,13 @@ export function decodeChannelChange(payload: Uint8Array): ChannelChange {
   throw unknownContent(`a channel record with the action ${JSON.stringify(action)}`);
 }
 
-/** Names are the same without regard to case. */
+/** Finds a channel by name, ignoring case. */
 export function channelNamed(channels: readonly Channel[], name: string): Channel | undefined {
   const key = keyOf(name);
   return channels.find((channel) => keyOf(channel.name) === key);
 }
 
-/** The channels after the change in the record at `index`, by name; the same array where it changes nothing. */
+/** Applies the change in the record at `index`. Returns the channels sorted by name, or the same array for a no-op. */
 export function changedChannels(
   channels: readonly Channel[],
   change: ChannelChange,

@@ -26,56 +26,56 @@ import type { NewestEvent, UnplacedEvents } from './recent-events.js';
 import type { EncodedScheduleUpdate } from './schedule.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
-/** How much of a stream is kept; what is absent has no bound. */
+/** A stream's retention limits. An omitted field means no limit. */
 export interface StreamSettings {
   readonly maxEvents?: number;
-  /** Bytes of the log's records that hold events, as stored. */
+  /** The stored size of the log records that hold events. */
   readonly maxBytes?: number;
-  /** Age by log time, see src/wire/batch/record.ts. */
+  /** Measured in log time. See src/wire/batch/record.ts. */
   readonly maxAgeMs?: number;
 }
 
-/** Whether events are removed some time. */
+/** Whether any retention limit is set. */
 export function hasRetention({ maxEvents, maxBytes, maxAgeMs }: StreamSettings = {}): boolean {
   return maxEvents !== undefined || maxBytes !== undefined || maxAgeMs !== undefined;
 }
 
-/** What of the settings changes: what is absent stays as it is, and {@link NO_BOUND} takes the bound away. */
+/** A partial update. Omitted fields are unchanged, and {@link NO_BOUND} removes a limit. */
 export type SettingsChanges = StreamSettings;
 
 export const NO_BOUND = -1;
 
-/** What a new stream begins with. */
+/** The settings of a new stream. */
 export interface InitialSettings extends StreamSettings {
   readonly validation?: ValidationChanges;
 }
 
 /**
- * The content of a `settings` record: a change of one setting leaves those alone that another client changes at the
- * same time.
+ * The content of a `settings` record. It holds only the changes, so concurrent updates of different settings do not
+ * overwrite each other.
  */
 export interface SettingsCommand {
   readonly changes: SettingsChanges;
-  /** Absent: what the stream asks of its events stays as it is. */
+  /** If omitted, the validation settings are unchanged. */
   readonly validation?: ValidationChanges | undefined;
   /**
-   * It has no effect where settings were made before: those that a new stream begins with are proposed by each of its
-   * first leaders.
+   * If true, the record is ignored once the stream has settings. Several early leaders may propose the initial settings
+   * of a new stream.
    */
   readonly onlyFirst: boolean;
 }
 
-/** Where a stream begins for its readers. */
+/** The start of a stream's retained events. */
 export interface LogBegin {
-  /** Events below it are not delivered. */
+  /** Events with a lower counter are not delivered. */
   readonly firstCounter: Counter;
-  /** Up to this record the log holds nothing that is delivered: whole segments of it may go. */
+  /** The log holds no retained events up to this record, so segments in that range may be deleted. */
   readonly index: LogIndex;
 }
 
 const SETTING_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
 
-/** Throws INVALID_ARGUMENT where a change is none; `field` names it. */
+/** Throws INVALID_ARGUMENT if a value is invalid. `field` returns the setting's name for the message. */
 export function checkSettingsChanges(
   changes: SettingsChanges,
   field: (name: keyof StreamSettings) => string = (name) => name,
@@ -90,7 +90,7 @@ export function checkSettingsChanges(
   }
 }
 
-/** The same settings with nothing else, in one order: what is encoded, compared and shown. */
+/** Returns only the retention fields, in a fixed order, for encoding, comparison and display. */
 export function plainSettings(settings: StreamSettings): StreamSettings {
   const given = SETTING_NAMES.filter((name) => settings[name] !== undefined).map((name) => [name, settings[name]]);
   return Object.fromEntries(given);
@@ -100,7 +100,7 @@ export function settingsAreEqual(one: StreamSettings, other: StreamSettings): bo
   return SETTING_NAMES.every((name) => one[name] === other[name]);
 }
 
-/** What comes of changes, undefined where there were no settings before. */
+/** Applies changes to the settings. `before` is undefined if the stream has none yet. */
 export function changedSettings(before: StreamSettings | undefined, changes: SettingsChanges): StreamSettings {
   const merged = { ...before, ...plainSettings(changes) };
   // Release a8c31cb stored 0 instead of NO_BOUND.
@@ -161,14 +161,14 @@ function decode<Fields>(
   return fields;
 }
 
-/** What must hold for a batch to be appended, and what the leader has found in the log so far. */
+/** The conditions of an append, and the result of checking them against the log so far. */
 export interface Guard {
   readonly conditions: readonly AppendCondition[];
-  /** What was looked for goes up to this record, which has taken effect. */
+  /** The index of the last applied record that the check covered. */
   readonly through: LogIndex;
-  /** The newest event up to there that breaks a condition. */
+  /** The newest event up to `through` that violates a condition. */
   readonly brokenBy?: NewestEvent | undefined;
-  /** Why the conditions can't be held against this log. */
+  /** Set if the conditions cannot be evaluated against this log. */
   readonly refusal?: FlotillaError | undefined;
 }
 
@@ -176,29 +176,29 @@ export interface AppendCommand extends Command {
   readonly kind: 'events';
   readonly body: BatchBody;
   readonly stamp: ProducerStamp;
-  /** Of each namespace and type in the batch; undefined where no conditions are in use. */
+  /** The batch's last event for each namespace and type. Undefined if the stream is not using conditions. */
   readonly lastEvents: readonly LastEvent[] | UnplacedEvents | undefined;
   readonly guard: Guard | undefined;
-  /** Undefined where the stream asks nothing of its events. */
+  /** The validation result. Undefined if the stream has no validation settings. */
   readonly check: BatchCheck | undefined;
-  /** What has become of events that a group was given: in force exactly where the batch is appended. */
+  /** Consumer group progress, which takes effect atomically with the batch. */
   readonly progress: Progress | undefined;
   /** Takes effect atomically with the batch. */
   readonly schedule: EncodedScheduleUpdate | undefined;
-  /** The stream's own events, not those of a producer. */
+  /** Whether the stream itself generated the events, rather than a producer. */
   readonly isOwn: boolean;
 }
 
 export interface Progress {
-  /** In which the events were delivered: a later leader has delivered them anew, also where it is the same node. */
+  /** The term in which the events were delivered. A later leader redelivers them, even if it is the same node. */
   readonly term: Term;
   readonly group: string;
   readonly generation: number;
-  /** {@link encodeProgress} */
+  /** Encoded by {@link encodeProgress}. */
   readonly payload: Uint8Array;
 }
 
-/** The body of an append that tells only of the progress of a group. */
+/** The body of an append that carries only consumer group progress. */
 export const NO_EVENTS: BatchBody = { body: new Uint8Array(0), count: 0, checksum: 0 };
 
 export interface OpenCommand extends Command {
@@ -213,7 +213,7 @@ export interface ChangeSettingsCommand extends Command {
   readonly payload: Uint8Array;
 }
 
-/** Changes something else of the stream's state. */
+/** Any other change to the stream state. */
 export interface StateCommand extends Command {
   readonly kind: 'log-begin' | 'log-time' | 'channel' | 'projection' | 'snapshot-discard';
   readonly payload: Uint8Array;
@@ -230,12 +230,12 @@ export interface SnapshotCommand extends Command {
 
 export interface GroupCommand extends Command {
   readonly kind: 'group';
-  /** {@link groupKey} */
+  /** The consumer group's {@link groupKey}. */
   readonly key: string;
   readonly payload: Uint8Array;
 }
 
-/** What can be proposed to a stream's group. */
+/** A command for a stream's Raft group. */
 export type StreamCommand =
   | AppendCommand
   | OpenCommand
@@ -244,13 +244,13 @@ export type StreamCommand =
   | SnapshotCommand
   | StateCommand;
 
-/** What the leader gets of a command that another node has taken in. Throws NOT_LEADER where none may pass it on. */
+/** Extracts the batch that a follower forwards to the leader. Throws NOT_LEADER if the command cannot be forwarded. */
 export function forwardedBatchOf(command: StreamCommand) {
-  // The progress of a consumer group counts only where the leader has made it.
+  // Consumer group progress is valid only if the leader produced it.
   if (command.kind !== 'events' || command.progress !== undefined || command.schedule !== undefined)
     throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
   const { body, check, stamp, guard } = command;
-  // What was found here does not count there: the leader gets what was sent.
+  // The leader runs its own checks, so it gets the batch as the producer sent it.
   return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };
 }
 
@@ -278,17 +278,17 @@ export function appendCommand(
   };
 }
 
-/** Where there are no events, there is no header for them either. */
+/** The size of a body with its header. An empty body has no header. */
 function bytesOf({ byteLength }: Uint8Array = NO_EVENTS.body): number {
   return byteLength === 0 ? 0 : BATCH_HEADER_BYTES + byteLength;
 }
 
-/** Makes, changes, sets back or deletes a consumer group. */
+/** Creates, changes, resets or deletes a consumer group. */
 export function groupCommand(actor: ActorId, change: GroupChange): GroupCommand {
   return { ...stateCommand('group', actor, encodeGroupChange(change)), key: groupKey(change.name) };
 }
 
-/** Makes or deletes a channel. */
+/** Creates or deletes a channel. */
 export function channelCommand(actor: ActorId, change: ChannelChange): StateCommand {
   return stateCommand('channel', actor, encodeChannelChange(change));
 }
@@ -308,7 +308,7 @@ export function discardSnapshotsCommand(actor: ActorId): StateCommand {
   return stateCommand('snapshot-discard', actor, encodeContent({}));
 }
 
-/** A producer of a name is opened anew: a holder of an earlier epoch is refused from then on. */
+/** Opens a named producer. Reopening it increments its epoch, which fences earlier instances. */
 export function openCommand(actor: ActorId, producer: OpenProducer): OpenCommand {
   const { id, name } = producer;
   return { ...stateCommand('producer', actor, encodeContent({ id, name })), producer };
@@ -331,7 +331,7 @@ export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegi
   return stateCommand('log-begin', actor, encodeContent({ firstCounter, index, ...(scheduled > 0 && { scheduled }) }));
 }
 
-/** Sets log time back to `timeMs`, UTC milliseconds. */
+/** Resets log time to `timeMs`, in UTC milliseconds. */
 export function logTimeCommand(actor: ActorId, timeMs: number): StateCommand {
   return { ...stateCommand('log-time', actor, new Uint8Array(0)), appendedMs: timeMs };
 }

@@ -3,49 +3,49 @@ import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { StoredFilter } from './channels.js';
 import { type AttemptReport, afterAttempts, type Webhook, type WebhookAttempt, type WebhookState } from './webhooks.js';
 
-/** In which order the members of a group get its events; see proto/flotilla/v1/group_service.proto. */
+/** The delivery orders of a consumer group. See proto/flotilla/v1/group_service.proto. */
 export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;
 export type GroupOrder = (typeof GROUP_ORDERS)[number];
 
 export interface GroupSettings {
   readonly filter: StoredFilter;
   readonly order: GroupOrder;
-  /** A member that has not answered for an event within this time loses it. */
+  /** A consumer loses an event if it does not acknowledge it within this time. */
   readonly ackTimeoutMs: number;
-  /** After so many failed attempts an event is parked. */
+  /** The number of failed attempts after which an event is parked. */
   readonly maxDeliveries: number;
-  /** The pause before the second attempt; it doubles with each, up to … */
+  /** The delay before the second attempt. It doubles with each further attempt. */
   readonly backoffMs: number;
-  /** … this. */
+  /** The maximum delay between attempts. */
   readonly backoffMaxMs: number;
-  /** Members hold at most so many events, and … */
+  /** The maximum number of unsettled events held by all consumers together. */
   readonly maxInFlight: number;
-  /** … each of them so many. */
+  /** The maximum number of unsettled events held by one consumer. */
   readonly maxInFlightPerMember: number;
 }
 
-/** Counters of events, first and last, both included. */
+/** An inclusive range of event counters. */
 export type CounterRange = readonly [first: number, last: number];
 
 /**
- * An event of which attempts have failed: its counter, how many, when the next may begin (UTC milliseconds, by the
- * clock of the leader then), and how long that pause is. If the event was lost with its consumer, `retryMs` is 0, and
- * the last field limits the number of events that its next consumer may hold.
+ * An event with failed attempts. `retryMs` is the earliest time of the next attempt, in UTC milliseconds by the clock
+ * of the leader that recorded it, and `pauseMs` is the backoff delay. If the event was lost with its consumer,
+ * `retryMs` is 0, and the last field limits the number of events that its next consumer may hold.
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
 
 /** A namespace's events from this counter on are unsettled, regardless of the group's position and settled ranges. */
 export type NamespaceCursor = readonly [namespace: string, next: number];
 
-/** How far a consumer group has come on its stream, the same on every node. */
+/** The replicated state of a consumer group. */
 export interface ConsumerGroup extends WebhookState {
   readonly name: string;
   readonly settings: GroupSettings;
-  /** Grows when the group is set back, or made anew: what was delivered before counts no more. */
+  /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
   readonly generation: number;
-  /** Every event up to this counter is settled, or does not concern the group … */
+  /** Every event up to this counter is settled or does not match the filter. */
   readonly position: number;
-  /** … and so are these, ascending and apart from each other. */
+  /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
   /** Namespaces that have fallen behind the position. Requires version 4. */
   readonly deferred?: readonly NamespaceCursor[];
@@ -53,39 +53,39 @@ export interface ConsumerGroup extends WebhookState {
   readonly isPaused?: boolean;
   readonly failed: readonly FailedEvent[];
   readonly acknowledged: number;
-  /** Events that are parked now: there is a copy of each, and … */
+  /** The number of events that are currently parked. The stream holds a copy of each. */
   readonly parked: number;
-  /** … it has none of these counters, ascending and apart: what is there was replayed or dropped … */
+  /** Counter ranges whose copies are no longer parked, because they were replayed or dropped. Sorted and disjoint. */
   readonly unparked: readonly CounterRange[];
-  /** … and of these copies the events come to the group again … */
+  /** The counters of the parked copies whose events are being replayed. */
   readonly replays: readonly CounterRange[];
-  /** … which are so many. */
+  /** The number of events being replayed. */
   readonly replaying: number;
-  /** Attempts that have failed, behind which the event came again. */
+  /** The number of failed attempts that were followed by a redelivery. */
   readonly redelivered: number;
-  /** Events that retention took before they were settled. */
+  /** The number of events that retention removed before they were settled. */
   readonly skipped: number;
 }
 
-/** A group whose events its stream's leader sends to a URL. */
+/** A consumer group whose events the stream's leader sends to a URL. */
 export type WebhookGroup = ConsumerGroup & { readonly webhook: Webhook };
 
 export function isWebhook(group: ConsumerGroup): group is WebhookGroup {
   return group.webhook !== undefined;
 }
 
-/** Events that are parked no more. */
+/** Replays or drops parked events. */
 export interface Unparking {
-  /** The counters of their copies lie in these ranges, and those of no others that are parked. */
+  /** Counter ranges that cover the copies of these events and no other parked copies. */
   readonly copies: readonly CounterRange[];
   readonly count: number;
-  /** So many others counted as parked, and retention has taken their copies. */
+  /** The number of other parked events whose copies retention has removed. */
   readonly lost: number;
-  /** Whether they come to the group again. */
+  /** Whether the events are redelivered rather than dropped. */
   readonly isReplay: boolean;
 }
 
-/** What has become of events that were delivered, since the last progress. */
+/** The outcomes of deliveries since the previous progress update. */
 export interface GroupProgress {
   readonly group: string;
   readonly generation: number;
@@ -95,7 +95,7 @@ export interface GroupProgress {
   readonly acknowledged: number;
   readonly parked: number;
   readonly skipped: number;
-  /** Of the copies whose events came again: those that are settled. */
+  /** The counters of the parked copies whose replayed events are now settled. */
   readonly replayed?: readonly CounterRange[];
   /** Applied in order: each adds or advances a cursor, or deletes it if its counter is 0. */
   readonly deferred?: readonly NamespaceCursor[];
@@ -105,7 +105,7 @@ export interface GroupProgress {
 
 /** The content of a `group` record. */
 export type GroupChange =
-  /** Makes a group where there is none of that name. */
+  /** Ignored if the name is taken. */
   | {
       readonly action: 'create';
       readonly name: string;
@@ -113,7 +113,7 @@ export type GroupChange =
       readonly position: number;
       readonly webhook?: Webhook;
     }
-  /** What is absent stays as it is. */
+  /** Omitted fields are unchanged. */
   | {
       readonly action: 'set';
       readonly name: string;
@@ -144,17 +144,17 @@ export function decodeProgress(payload: Uint8Array): GroupProgress {
   return decodeContent<GroupProgress>('the progress of a group', payload);
 }
 
-/** Names are the same without regard to case. */
+/** Consumer group names are case-insensitive. */
 export function groupKey(name: string): string {
   return name.toLowerCase();
 }
 
-/** The consumer groups of a stream, as its committed records have left them. */
+/** The replicated state of all consumer groups of a stream. */
 export class ConsumerGroups {
   private readonly groups: Map<string, ConsumerGroup>;
-  /** The keys of those that are webhooks. */
+  /** The keys of the consumer groups that are webhooks. */
   private readonly webhookKeys: Set<string>;
-  /** Of the last group that was made or set back: one that is made under an old name is another. */
+  /** The latest generation assigned. It is shared, so a recreated consumer group never repeats a generation. */
   private generation: number;
 
   constructor(groups: readonly ConsumerGroup[] = [], generation = 0) {
@@ -175,12 +175,12 @@ export class ConsumerGroups {
     return this.groups.size;
   }
 
-  /** By name. */
+  /** Returns all consumer groups, sorted by name. */
   all(): ConsumerGroup[] {
     return [...this.groups.entries()].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, group]) => group);
   }
 
-  /** There are few, and this is asked often. */
+  /** Called often, so it avoids scanning all consumer groups. */
   webhooks(): WebhookGroup[] {
     const found: WebhookGroup[] = [];
     for (const key of this.webhookKeys) {
@@ -190,17 +190,17 @@ export class ConsumerGroups {
     return found;
   }
 
-  /** Without the attempts of webhooks: see {@link attempts}. */
+  /** The state to serialize, without webhook attempts. See {@link attempts}. */
   encoded(): { readonly generation: number; readonly all: readonly ConsumerGroup[] } {
     return { generation: this.generation, all: this.all().map(({ attempts: _, ...group }) => group) };
   }
 
-  /** Those of each webhook, by its name. */
+  /** The recent attempts of each webhook, sorted by webhook name. */
   attempts(): (readonly WebhookAttempt[])[] {
     return this.all().flatMap((group) => (isWebhook(group) ? [group.attempts ?? []] : []));
   }
 
-  /** `nextCounter`: of the first event behind the change. */
+  /** Applies a `group` record. `nextCounter` is the counter of the first event after it. */
   change(change: GroupChange, nextCounter: Counter): void {
     const key = groupKey(change.name);
     const group = this.groups.get(key);
@@ -211,7 +211,7 @@ export class ConsumerGroups {
         if (this.webhookKeys.size >= LIMITS.webhooks) return;
         this.webhookKeys.add(key);
       }
-      // What an earlier group of this name has parked is none of its business.
+      // Exclude the copies that an earlier consumer group with this name parked.
       const unparked: CounterRange[] = nextCounter === 1 ? [] : [[1, nextCounter - 1]];
       this.groups.set(key, {
         name,
@@ -222,7 +222,7 @@ export class ConsumerGroups {
         ...(webhook && { webhook, attempts: [] }),
       });
     } else if (group === undefined) {
-      // It was deleted by another client meanwhile.
+      // Another client deleted it in the meantime.
     } else if (change.action === 'set') {
       this.groups.set(key, { ...withPause(group, change.isPaused), ...changed(group, change) });
     } else if (change.action === 'reset') {
@@ -233,7 +233,7 @@ export class ConsumerGroups {
     }
   }
 
-  /** Progress of another generation changes nothing. */
+  /** Applies a progress update. Progress from another generation is ignored. */
   progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress): void {
     const group = this.get(name);
     if (group === undefined || group.generation !== generation) return;
@@ -265,7 +265,7 @@ export class ConsumerGroups {
     });
   }
 
-  /** Of what lies before the stream's begin there are no copies. */
+  /** Drops the ranges of parked copies that lie before the new start of the stream. */
   beginAt(firstCounter: Counter): void {
     const before: CounterRange[] = [[0, firstCounter - 1]];
     for (const [key, group] of this.groups) {
@@ -281,7 +281,7 @@ export class ConsumerGroups {
   }
 }
 
-/** A webhook that goes on has all its attempts for the event that it paused with. */
+/** Applies a `set` change. Resuming a webhook resets the attempts of the event that paused it. */
 function changed(
   group: ConsumerGroup,
   { settings = group.settings, webhook }: Extract<GroupChange, { readonly action: 'set' }>,
@@ -314,13 +314,13 @@ function parkedAfter(
   { parked, unparking = NO_UNPARKING, replayed = [] }: Pick<GroupProgress, 'parked' | 'unparking' | 'replayed'>,
 ): Pick<ConsumerGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
   const { copies, count, lost, isReplay } = unparking;
-  // They are settled in any order.
+  // Replayed events can be settled in any order.
   const replays = without(isReplay ? joined([...group.replays, ...copies]) : group.replays, joined(replayed));
   return {
     parked: group.parked + parked - count - lost,
     unparked: copies.length === 0 ? group.unparked : joined([...group.unparked, ...copies]),
     replays,
-    // Retention may have taken some: where there is nothing left to come, none does.
+    // Retention may have removed some copies, so reset the count once no range is left.
     replaying: replays.length === 0 ? 0 : group.replaying + (isReplay ? count : 0) - replayed.length,
   };
 }
@@ -339,7 +339,7 @@ export function lagOf(
 
 const NOTHING_YET = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
 
-/** Ascending, with those that touch each other made one. */
+/** Sorts ranges and merges overlapping or adjacent ones. */
 export function joined(ranges: readonly CounterRange[]): CounterRange[] {
   const result: [number, number][] = [];
   for (const [first, last] of ranges.toSorted((left, right) => left[0] - right[0])) {
@@ -350,7 +350,7 @@ export function joined(ranges: readonly CounterRange[]): CounterRange[] {
   return result;
 }
 
-/** What of some ranges lies in none of others; all of them ascending and apart. */
+/** Subtracts `others` from `ranges`. Both must be sorted and disjoint. */
 export function without(ranges: readonly CounterRange[], others: readonly CounterRange[]): readonly CounterRange[] {
   if (ranges.length === 0 || others.length === 0) return ranges;
   const left: CounterRange[] = [];
@@ -361,7 +361,7 @@ export function without(ranges: readonly CounterRange[], others: readonly Counte
     for (let other = others[at]; other !== undefined && other[0] <= last; other = others[++at]) {
       if (other[0] > next) left.push([next, other[0] - 1]);
       next = other[1] + 1;
-      // It may reach into the range behind this one.
+      // It may also overlap the next range.
       if (other[1] > last) break;
     }
     if (next <= last) left.push([next, last]);
@@ -369,7 +369,7 @@ export function without(ranges: readonly CounterRange[], others: readonly Counte
   return left;
 }
 
-/** Whether a counter lies in one of the ranges, which are ascending. */
+/** Whether a counter lies in one of the ranges, which must be sorted. */
 export function isIn(ranges: readonly CounterRange[], counter: number): boolean {
   const range = ranges[firstWhere(ranges, ([, last]) => last >= counter)];
   return range !== undefined && range[0] <= counter;

@@ -4,7 +4,7 @@ import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
 import { type BatchPlace, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
-/** The log has gone on further than this leader remembers since it was looked at: look again, and propose again. */
+/** The leader no longer tracks all records appended since the conditions were checked. Recheck them and retry. */
 export class OutdatedGuard extends FlotillaError {
   constructor() {
     super('NOT_READY', 'the log advanced while the conditions were being checked; nothing was appended: try again');
@@ -12,26 +12,25 @@ export class OutdatedGuard extends FlotillaError {
 }
 
 /**
- * A leader's decisions about the conditions of appends. What the log held when they were looked at comes with them;
- * here is what this leader has appended since, whether it has taken effect or not. A condition that holds against both
- * holds for good: what stands before an entry that commits, commits with it. One that is broken is refused only by an
- * event that has taken effect.
+ * Enforces append conditions on the leader. Each command carries the result of checking the log up to some record, and
+ * this class checks the records appended since, whether applied or not. A condition that passes both checks stays
+ * valid, because an entry commits only together with all earlier ones. Only an applied event can cause a rejection.
  */
 export class GuardAdmission {
-  /** Small parts: nearly all of it was there when the conditions were looked at, and is passed over. */
+  /** Uses small parts, because the earlier check has already covered most of them and they can be skipped. */
   private readonly recent = new RecentEvents({ partNames: 512, keptNames: 16 * 1024 });
-  /** All events behind this record are in `recent`; undefined: nothing was appended or decided in this term. */
+  /** `recent` holds all events after this record. Undefined until the first append or decision of this term. */
   private begin: LogIndex | undefined;
 
-  /** Everything that stands before this term has taken effect. */
+  /** Requires that all records from earlier terms are applied. */
   decide({ conditions, through, brokenBy, refusal }: Guard, appliedIndex: LogIndex): Decision {
     this.begin ??= appliedIndex;
     if (this.begin > appliedIndex && through < this.begin) return { kind: 'wait', index: this.begin };
     if (through < this.begin) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
     if (refusal !== undefined) return { kind: 'refuse', error: refusal, isCertain: true };
     const looking = this.recent.breaking(conditions, through).next();
-    // More was appended since than can be looked at here, where all others wait: once it has taken effect it is looked
-    // at beside them.
+    // Too much was appended since the check to scan it here, where it blocks all other commands. Once those records are
+    // applied, the caller checks them in the background.
     if (looking.done !== true)
       return appliedIndex > through
         ? { kind: 'refuse', error: new OutdatedGuard(), isCertain: true }
@@ -52,7 +51,7 @@ export class GuardAdmission {
     this.recent.add(lastEvents, place);
   }
 
-  /** A guard may be on its way that was looked at some records ago: whole parts go, and not the last one. */
+  /** Drops only whole parts and never the last one, because a command that was checked earlier may be in flight. */
   applied(index: LogIndex): void {
     this.begin = this.recent.forget(index) ?? this.begin;
   }

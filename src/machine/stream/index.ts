@@ -1,3 +1,5 @@
+/** The replicated state machine of a stream, with its commands and their admission on the leader. */
+
 export * from './aggregate-snapshots.js';
 export * from './channels.js';
 export * from './commands.js';

@@ -12,7 +12,7 @@ import {
 } from '../../base/index.js';
 import { NO_ROW, NumberRows } from './producer-rows.js';
 
-/** The encoded events of one batch; PackedBody of src/wire is one. */
+/** The encoded events of one batch. `PackedBody` in src/wire satisfies it. */
 export interface BatchBody {
   readonly body: Uint8Array;
   /** Number of events. */
@@ -21,18 +21,18 @@ export interface BatchBody {
   readonly checksum: number;
 }
 
-/** A batch that a producer has in the stream. */
+/** An appended batch that is remembered for deduplication. */
 export interface KnownBatch {
   /** Number of events. */
   readonly count: number;
   readonly firstCounter: Counter;
-  /** The node that took it in. */
+  /** The node that accepted the batch. */
   readonly actor: ActorId;
   readonly index: LogIndex;
   readonly term: Term;
   /**
-   * Length and CRC-32 of its plain body: with the count, what tells it from another batch. A length of 0 where the
-   * body is not what the producer has sent: then only the count does.
+   * The length and CRC-32 of the uncompressed body, which identify the batch together with `count`. The length is 0 if
+   * the stored body differs from the one that the producer sent. Only `count` is compared then.
    */
   readonly bodyLength: number;
   readonly bodyChecksum: number;
@@ -46,12 +46,12 @@ const COUNT = 3;
 const ACTOR = 4;
 const BODY_LENGTH = 5;
 const BODY_CHECKSUM = 6;
-/** The row of the batch behind this one; behind a producer's last batch comes its oldest. */
+/** The row of the producer's next batch. The last batch links back to the oldest. */
 const NEXT = 7;
 
 /**
- * The remembered batches of all producers of a stream. Those of one producer form a ring, and the producer knows the
- * row of its last batch.
+ * The remembered batches of all producers of a stream. Each producer's batches form a circular list, and the producer
+ * stores the row of its last batch.
  */
 export class KnownBatches {
   private readonly rows: NumberRows;
@@ -65,8 +65,8 @@ export class KnownBatches {
   }
 
   /**
-   * Adds a batch behind `last`, the last one of its producer or NO_ROW, and returns the batch's row. Where `isFull`, it
-   * takes the place of the producer's oldest.
+   * Adds a batch after `last`, which is the row of the producer's last batch or NO_ROW, and returns the new row. If
+   * `isFull`, it overwrites the producer's oldest batch.
    */
   add(last: number, batch: KnownBatch, isFull: boolean): number {
     const row = isFull ? this.rows.get(last, NEXT) : this.addRow(last);
@@ -87,7 +87,7 @@ export class KnownBatches {
     return row;
   }
 
-  /** The batch `steps` behind the oldest one of the producer that has `last` as its last batch. */
+  /** Returns the batch `steps` after the oldest one in the list that ends at row `last`. */
   fromOldest(last: number, steps: number): KnownBatch {
     let row = this.rows.get(last, NEXT);
     for (let step = 0; step < steps; step++) row = this.rows.get(row, NEXT);
@@ -102,17 +102,17 @@ export class KnownBatches {
     };
   }
 
-  /** The record in which a batch stands. */
+  /** The log index of the record that holds a batch. */
   indexOf(row: number): LogIndex {
     return logIndex(this.rows.get(row, INDEX));
   }
 
-  /** Forgets all batches of the producer that has `last` as its last batch. */
+  /** Frees all batches in the list that ends at row `last`. */
   release(last: number): void {
     this.rows.release(this.rows.get(last, NEXT), last);
   }
 
-  /** Writes the producer's batches, the oldest first. */
+  /** Writes a producer's batches, oldest first. */
   encode(last: number, sink: ByteSink): void {
     let row = last;
     do {
@@ -122,12 +122,12 @@ export class KnownBatches {
     } while (row !== last);
   }
 
-  /** The same batches, to be encoded while others come. */
+  /** Returns a copy that can be encoded while more batches are added. */
   copyToEncode(): KnownBatches {
     return new KnownBatches(this.rows.copyToRead());
   }
 
-  /** Reads one of them, and adds it behind `last`. */
+  /** Reads one batch, adds it after `last` and returns its row. */
   decode(last: number, source: ByteSource): number {
     const row = this.addRow(last);
     for (let column = FIRST_COUNTER; column <= BODY_LENGTH; column++) this.rows.set(row, column, source.varint());

@@ -1,15 +1,14 @@
 import { LIMITS, type LogIndex, type TimeBound, type TimedPlace } from '../../base/index.js';
 
 /**
- * Log time was set back here: every record before it was appended at this time or earlier, whatever log time says
- * there.
+ * A point at which log time was reset. Every earlier record was appended no later than this time, regardless of its own
+ * log time.
  */
 export type LogTimeCorrection = TimedPlace;
 
 /**
- * The corrections with one more. It overrules those before it that were not as
- * far back. Beyond so many the oldest is forgotten: what stands before it then
- * counts as appended later than it was, and is kept longer.
+ * Adds a correction, which supersedes earlier ones with the same or a later time. Above the limit, the oldest is
+ * dropped. The records before it then appear newer than they are, and are retained longer.
  */
 export function corrected(
   corrections: readonly LogTimeCorrection[],
@@ -20,16 +19,16 @@ export function corrected(
 }
 
 /**
- * The time by which a record was appended. Records stand in the order in which they were appended, so it is no later
- * than any correction behind the record says. From record to record this only rises.
+ * The latest time at which a record can have been appended: its log time, capped by any later correction. The result
+ * never decreases from one record to the next.
  */
 export function appendedByMs(corrections: readonly LogTimeCorrection[], { index, timeMs }: TimedPlace): number {
   return Math.min(timeMs, corrections.find((correction) => correction.index > index)?.timeMs ?? timeMs);
 }
 
 /**
- * Where the log comes to a time. What stands up to `beginIndex` was given up, and
- * its corrections are forgotten: nothing is found there.
+ * Returns a predicate for finding the first record appended at or after `soughtMs`. It never matches records up to
+ * `beginIndex`, because they are deleted along with their corrections.
  */
 export function timeBound(
   corrections: readonly LogTimeCorrection[],

@@ -1,18 +1,18 @@
-/** Stands for the row of what is not there. */
+/** The null value for row numbers. */
 export const NO_ROW = -1;
 
-/** The columns of a row; the last one links it to another row. */
+/** The number of columns in a row. The last column links to another row. */
 const COLUMNS = 8;
 const LINK = COLUMNS - 1;
 
-/** Rows of eight numbers: 64 bytes each, and nothing for the garbage collector to go through. */
+/** Rows of eight numbers (64 bytes) in one typed array, which the garbage collector does not have to traverse. */
 export class NumberRows {
   private cells = new Float64Array(16 * COLUMNS);
   private used = 0;
-  /** The first of the released rows, which are linked. */
+  /** The head of the free list. */
   private firstFree = NO_ROW;
 
-  /** Rows that have been used, those that were released since among them. */
+  /** The number of rows allocated so far, including released ones. */
   get usedRows(): number {
     return this.used;
   }
@@ -25,7 +25,7 @@ export class NumberRows {
     this.cells[row * COLUMNS + column] = value;
   }
 
-  /** A row with whatever stood there before. */
+  /** Allocates a row without clearing it. */
   allocate(): number {
     const free = this.firstFree;
     if (free !== NO_ROW) {
@@ -40,13 +40,13 @@ export class NumberRows {
     return this.used++;
   }
 
-  /** Releases the rows from `first` to `last`, which are linked. */
+  /** Releases the linked rows from `first` to `last`. */
   release(first: number, last = first): void {
     this.set(last, LINK, this.firstFree);
     this.firstFree = first;
   }
 
-  /** The same rows, to be read while these change. */
+  /** Returns a read-only copy that later changes do not affect. */
   copyToRead(): NumberRows {
     const copy = new NumberRows();
     copy.cells = this.cells.slice(0, this.used * COLUMNS);
@@ -54,13 +54,12 @@ export class NumberRows {
   }
 }
 
-/** The number of places at first; always a power of two. */
+/** The initial number of slots. The capacity is always a power of two. */
 const FIRST_CAPACITY = 32;
 
 /**
- * The row of each producer, by its id: a hash table with open addressing in columns of numbers. Tens of thousands of
- * ids of 53 bits take a Map ten times as long, most of it at once when it grows, and give the garbage collector as many
- * objects.
+ * Maps producer ids to rows, using open addressing in typed arrays. With tens of thousands of 53-bit ids, a Map is ten
+ * times slower, mostly in pauses when it grows, and allocates an object for each id.
  */
 export class ProducerRows {
   private ids = new Float64Array(FIRST_CAPACITY);
@@ -71,14 +70,14 @@ export class ProducerRows {
     return this.count;
   }
 
-  /** NO_ROW where the id is not known. */
+  /** Returns NO_ROW if the id is unknown. */
   get(id: number): number {
     return this.rowIn(this.placeOf(id));
   }
 
-  /** Of an id that is not known yet. */
+  /** The id must not be in the table yet. */
   add(id: number, row: number): void {
-    // Half of the places stay free, so that the next free one is near.
+    // Keep the table at most half full, so that probe sequences stay short.
     if (2 * (this.count + 1) > this.rows.length) this.grow();
     this.put(this.placeOf(id), id, row);
     this.count++;
@@ -88,7 +87,7 @@ export class ProducerRows {
     let free = this.placeOf(id);
     if (this.rowIn(free) === NO_ROW) return;
     this.count--;
-    // Those behind it move up, unless that brought them before the place where a search for them begins.
+    // Shift later entries back, unless that would move one before its home slot.
     for (let place = this.after(free); this.rowIn(place) !== NO_ROW; place = this.after(place)) {
       const other = this.idIn(place);
       if (this.distance(this.firstPlaceOf(other), place) < this.distance(free, place)) continue;
@@ -113,14 +112,14 @@ export class ProducerRows {
     this.rows[place] = row;
   }
 
-  /** Where an id is, or would be put. */
+  /** The slot that holds an id, or the free slot in which it would be inserted. */
   private placeOf(id: number): number {
     let place = this.firstPlaceOf(id);
     while (this.rowIn(place) !== NO_ROW && this.idIn(place) !== id) place = this.after(place);
     return place;
   }
 
-  /** Both halves of an id count, and all of their bits: clients choose them, and some may count up. */
+  /** The id's home slot. The hash mixes all bits, because clients choose the ids and some use sequential ones. */
   private firstPlaceOf(id: number): number {
     const low = id >>> 0;
     let hash = low ^ Math.imul((id - low) / 2 ** 32, 0x9e3779b1);

@@ -13,43 +13,43 @@ import { type BatchHeader, DEAD_LETTERS_FLAG } from '../../event/index.js';
 import { type KnownBatch, KnownBatches } from './known-batches.js';
 import { NO_ROW, NumberRows, ProducerRows } from './producer-rows.js';
 
-/** What a stream remembers of a producer, beside its batches. */
+/** A producer's state, apart from its batches. */
 export interface ProducerState {
-  /** Random: chosen by the client, or for a named producer by the leader that opened it. */
+  /** A random id, chosen by the client or, for a named producer, by the leader that opened it. */
   readonly id: number;
-  /** Empty: it has none, and registered itself with its first batch. */
+  /** Empty for an unnamed producer, which registers with its first batch. */
   readonly name: string;
   readonly epoch: number;
-  /** The id that the last command which opened a named producer proposed; 0 for one without a name. */
+  /** The id proposed by the last command that opened this producer, or 0 if it is unnamed. */
   readonly openedAs: number;
-  /** Log time of its last batch, or of when it was opened. */
+  /** The log time at which it last appended a batch or was opened. */
   readonly usedMs: number;
-  /** The sequence of its last batch; 0 before the first. */
+  /** The sequence of its last batch, or 0 if there is none. */
   readonly sequence: number;
 }
 
-/** The payload of a `producer` record: a named producer is opened, a second time with the next epoch. */
+/** The payload of a `producer` record, which opens a named producer or increments its epoch. */
 export interface OpenProducer {
-  /** The id that it gets where none of its name is known. */
+  /** The id to assign if the name is new. */
   readonly id: number;
   readonly name: string;
 }
 
-/** What a leader decides by: see ProducerAdmission. */
+/** The producer state that the leader uses to deduplicate batches. See `StreamAdmission`. */
 export interface KnownProducers {
   get(id: number): ProducerState | undefined;
-  /** The batch of this sequence, if it is among the producer's last ones. */
+  /** Returns the batch with this sequence if it is still remembered. */
   batch(id: number, sequence: number): KnownBatch | undefined;
-  /** No producer without a name that was forgotten has a batch behind this record. */
+  /** The index of the latest batch of any forgotten unnamed producer. */
   readonly forgottenIndex: LogIndex;
 }
 
-/** The epoch of producers without a name. */
+/** The epoch of unnamed producers. */
 export const UNNAMED_EPOCH = 1;
-/** That of a named producer that was opened for the first time: its stamp never looks like a new producer's. */
+/** The first epoch of a named producer. It differs from UNNAMED_EPOCH so that its batches never register a producer. */
 export const FIRST_NAMED_EPOCH = 2;
 
-/** The first batch of a producer without a name, by which the stream gets to know it. */
+/** Whether this is the first batch of an unnamed producer, which registers it. */
 export function isFirstOfUnnamed({ epoch, sequence }: Pick<BatchHeader, 'epoch' | 'sequence'>): boolean {
   return epoch === UNNAMED_EPOCH && sequence === 1;
 }
@@ -59,34 +59,34 @@ const ID = 0;
 const EPOCH = 1;
 const USED_MS = 2;
 const SEQUENCE = 3;
-/** The row of its last batch, and how many are remembered. */
+/** The row of the producer's last batch, and the number of remembered batches. */
 const LAST_BATCH = 4;
 const BATCHES = 5;
-/** The rows of those that were used just before and after it. A free row is linked by NEWER. */
+/** The neighbors in the LRU list. NEWER also links free rows. */
 const OLDER = 6;
 const NEWER = 7;
 
-/** So many are encoded in one step: see StateMachine.encodeInSteps. */
+/** The number of rows encoded per step. See `StateMachine.encodeInSteps`. */
 const ROWS_PER_STEP = 4096;
 
-/** Producers in the order of their last use. */
+/** The two ends of an LRU list of producers. */
 interface UseOrder {
   oldest: number;
   newest: number;
 }
 
-/** What only a producer that has a name needs. */
+/** The extra state of a named producer. */
 interface Named {
   readonly row: number;
   readonly openedAs: number;
 }
 
 /**
- * The producers that a stream remembers, and the last batches of each, so that a batch that is sent again gets the ids
- * of its first attempt. All of it comes from the log: every node that has applied as many records knows the same.
+ * A stream's producers and their latest batches, so that a retried batch gets the ids of its first attempt. The table
+ * is derived from the log alone, so it is identical on all replicas at the same index.
  *
- * Producers are rows of numbers (64 bytes, and as much for a batch), because there may be tens of thousands, of which
- * most have one batch and never come again.
+ * Each producer and each batch is a 64-byte row of numbers, because there can be tens of thousands of producers, most
+ * of which send one batch and never return.
  */
 export class ProducerTable implements KnownProducers {
   private cells = new NumberRows();
@@ -140,8 +140,8 @@ export class ProducerTable implements KnownProducers {
   }
 
   /**
-   * Applies a batch. One whose producer was forgotten between the leader's decision and this changes nothing: the
-   * producer stays forgotten, and is refused from now on.
+   * Applies a batch. If its producer was forgotten after the leader admitted it, nothing changes, and the producer's
+   * later batches are rejected.
    */
   appended(header: BatchHeader, place: Pick<KnownBatch, 'index' | 'term'>, timeMs: number): void {
     const { producer, epoch, sequence, count, baseCounter: firstCounter, actor, bodyChecksum } = header;
@@ -156,7 +156,7 @@ export class ProducerTable implements KnownProducers {
     this.use(row, timeMs);
   }
 
-  /** Forgets the producers that were silent for too long as of `timeMs`, log time. */
+  /** Forgets the producers that have been idle for too long at log time `timeMs`. */
   expire(timeMs: number): void {
     for (const order of [this.order.named, this.order.unnamed]) {
       while (order.oldest !== NO_ROW && timeMs - this.cells.get(order.oldest, USED_MS) > LIMITS.producerIdleMs)
@@ -165,8 +165,8 @@ export class ProducerTable implements KnownProducers {
   }
 
   /**
-   * Nothing where there is nothing to remember. Equal tables have equal bytes. What takes several steps is copied
-   * before: that is a fraction of the work.
+   * Serializes the table. Equal tables produce identical bytes, and an unused table produces none. A table that needs
+   * several steps is copied first, which is much cheaper than encoding it.
    */
   *encodeInSteps(): Work<Uint8Array> {
     const rows = this.cells.usedRows + this.batches.usedRows;
@@ -188,13 +188,13 @@ export class ProducerTable implements KnownProducers {
     }
   }
 
-  /** One step of those with a name, or of those without, from a row on. Returns the row where the next one begins. */
+  /** Encodes one step's worth of an LRU list, starting at row `first`. Returns the row at which to continue. */
   private encodeSome(first: number, sink: ByteSink): number {
     const areNamed = this.names.has(first);
     let row = first;
     for (let rows = 0; row !== NO_ROW && rows < ROWS_PER_STEP; row = this.cells.get(row, NEWER)) {
       if (areNamed) this.encodeName(row, sink);
-      // Tens of thousands are used within seconds of each other: their times are written as steps.
+      // Times are delta-encoded, because tens of thousands of unnamed producers can be seconds apart.
       const older = this.cells.get(row, OLDER);
       this.encodeRow(row, sink, areNamed || older === NO_ROW ? 0 : this.cells.get(older, USED_MS));
       rows += 1 + this.cells.get(row, BATCHES);
@@ -202,7 +202,7 @@ export class ProducerTable implements KnownProducers {
     return row;
   }
 
-  /** What is encoded of it, and nothing by which a producer is found. */
+  /** Copies the data that encoding needs, without the id index. */
   private copyToEncode(): ProducerTable {
     const copy = new ProducerTable();
     copy.cells = this.cells.copyToRead();
@@ -270,7 +270,9 @@ export class ProducerTable implements KnownProducers {
     if (!isFull) this.cells.set(row, BATCHES, known + 1);
   }
 
-  /** Programs that come and go leave many without a name; a program that gives a name means to come back. */
+  /**
+   * Evicts unnamed producers first. Short-lived programs leave many behind, while named ones are expected to return.
+   */
   private makeRoom(): void {
     if (this.size < LIMITS.producers) return;
     const { named, unnamed } = this.order;
@@ -289,7 +291,7 @@ export class ProducerTable implements KnownProducers {
     this.cells.release(row);
   }
 
-  /** One that has no name, and no batch yet. */
+  /** Adds an unnamed producer without batches and returns its row. */
   private add(id: number, epoch: number, usedMs: number): number {
     const row = this.cells.allocate();
     this.rows.add(id, row);
@@ -310,7 +312,7 @@ export class ProducerTable implements KnownProducers {
     this.join(row, this.order.named);
   }
 
-  /** Makes it the one that was used last. */
+  /** Marks a producer as the most recently used. */
   private use(row: number, timeMs: number): void {
     const order = this.orderOf(row);
     this.cells.set(row, USED_MS, timeMs);

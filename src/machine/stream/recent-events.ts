@@ -1,19 +1,19 @@
 import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import { type AppendCondition, indexedPathOf, indexedPathsOf, type LastEvent } from '../../event/index.js';
 
-/** Where a batch stands in the log. */
+/** The position of a batch in the log. */
 export interface BatchPlace {
   readonly index: LogIndex;
   readonly baseCounter: Counter;
   readonly actor: ActorId;
 }
 
-/** An event that breaks a condition. */
+/** An event that violates a condition. */
 export interface NewestEvent {
   readonly namespace: string;
   readonly counter: Counter;
   readonly actor: ActorId;
-  /** Of the record that holds it, or of a later one that is committed, too. */
+  /** The index of the record that holds the event, or of a later committed record. */
   readonly index: LogIndex;
 }
 
@@ -23,19 +23,19 @@ export function later(left: NewestEvent | undefined, right: NewestEvent | undefi
   return left.counter > right.counter ? left : right;
 }
 
-/** Names are held against patterns so many steps at a time, which take up to a millisecond. */
+/** The number of pattern-matching steps between yields, which take up to a millisecond. */
 const STEPS_AT_ONCE = 128 * 1024;
 
 export interface RecentEventsOptions {
-  /** Parts are what is passed over, and forgotten, as a whole: one ends with the batch that exceeds so many names. */
+  /** The number of namespaces after which a new part starts. Parts are skipped and dropped as a whole. */
   readonly partNames: number;
-  /** The newest part is never forgotten, nor are those before it that it takes for so many names. */
+  /** The newest parts are kept until they cover this number of namespaces. The last part is always kept. */
   readonly keptNames: number;
 }
 
 /**
- * The newest event of each namespace and type in consecutive records at the end of a log: what conditions are held
- * against without reading a batch again.
+ * Tracks the newest event of each namespace and type at the end of the log, so that conditions can be checked without
+ * rereading batches.
  */
 export class RecentEvents {
   private readonly options: RecentEventsOptions;
@@ -59,13 +59,13 @@ export class RecentEvents {
   }
 
   /**
-   * Forgets parts that end with `index` or before it, but never the newest. Returns the last record that is forgotten;
-   * undefined: none.
+   * Drops parts that end at or before `index`, except for the newest ones. Returns the index of the last dropped
+   * record, or undefined if nothing was dropped.
    */
   forget(index: LogIndex): LogIndex | undefined {
     let kept = this.parts.length;
     const { keptNames, partNames } = this.options;
-    // A large batch has a part of its own, however few names it has.
+    // A large batch has a separate part even if it has few namespaces, so count every part as full.
     for (let names = 0; kept > 0 && names < keptNames; kept--)
       names += Math.max(partNames, this.parts[kept - 1]?.size ?? 0);
     while (kept > 0 && (this.parts[kept - 1]?.lastIndex ?? 0) > index) kept--;
@@ -78,11 +78,11 @@ export class RecentEvents {
   }
 
   /**
-   * The newest event that breaks one of the conditions, as far as the records behind `after` tell. Patterns are held
-   * against all names there.
+   * Finds the newest event in the records after `after` that violates a condition. Patterns are matched against every
+   * namespace in those records.
    */
   *breaking(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
-    // Between two steps parts may come and go.
+    // Copy the list, because parts can be added and dropped between steps.
     const parts = this.parts.filter(({ lastIndex }) => lastIndex > after).reverse();
     let newest: NewestEvent | undefined;
     let steps = 0;
@@ -109,24 +109,24 @@ export class RecentEvents {
   }
 }
 
-/** The events of a large batch, sorted in before the batch has a place in the log: adding them takes no time then. */
+/** The events of a large batch, indexed before its log position is known so that adding them later is cheap. */
 export class UnplacedEvents {
   private readonly place: BatchPlace = { index: logIndex(0), baseCounter: counter(1), actor: actorId(1) };
   private readonly part = new Part();
 
-  /** Earlier events first. */
+  /** Events must be added in order. */
   add(events: readonly LastEvent[]): void {
     this.part.add(events, this.place);
   }
 
-  /** Once. */
+  /** Assigns the log position. Must be called only once. */
   placedAt(place: BatchPlace): Part {
     Object.assign(this.place, place);
     return this.part;
   }
 }
 
-/** It moves with its batch. */
+/** An event whose counter and index are derived from its batch's position, which may be assigned later. */
 class BatchEvent implements NewestEvent {
   readonly namespace: string;
   private readonly position: number;
@@ -151,7 +151,7 @@ class BatchEvent implements NewestEvent {
   }
 }
 
-/** The newest event of a namespace, and of each of its types where it has several. */
+/** The newest event of a namespace and, if it has several types, the newest of each type. */
 interface Newest {
   event: NewestEvent;
   type: string;
@@ -162,9 +162,9 @@ class Part {
   private lastPlace: BatchPlace | undefined;
   private last: NewestEvent | undefined;
   private readonly names = new Map<string, Newest>();
-  /** A bit for each name: to find that a large map lacks one takes several waits for memory. */
+  /** A Bloom filter with one bit per namespace, because a failed lookup in a large Map costs several cache misses. */
   private readonly marks = new Uint8Array(MARKS / 8);
-  /** The newest event below a path that ends in a slash: patterns begin with one. */
+  /** The newest event under each path prefix that ends in a slash, to rule out patterns by their prefix. */
   private readonly paths = new Map<string, NewestEvent | undefined>();
 
   get size(): number {
@@ -185,7 +185,7 @@ class Part {
     }
   }
 
-  /** Events of a batch come by type, not by counter. */
+  /** A batch's events arrive grouped by type, not in counter order. */
   private addEvent(event: NewestEvent, type: string): void {
     const known = this.names.get(event.namespace);
     if (known === undefined) {
@@ -205,7 +205,7 @@ class Part {
     return this.names.get(name);
   }
 
-  /** What a condition's patterns have to be held against. `marks`: those of its names. */
+  /** The namespaces that might match a condition. `marks` holds the hashes of the condition's literal namespaces. */
   namesFor({ namespaces, afterCounter }: AppendCondition, marks: readonly number[]): Iterable<string> {
     if ((this.last?.counter ?? 0) <= afterCounter) return [];
     return (
@@ -229,7 +229,7 @@ class Part {
 
 const MARKS = 2 ** 17;
 
-/** FNV-1a of the end of a name, where names differ most. */
+/** The FNV-1a hash of a namespace's suffix, which is where namespaces differ most. */
 function markOf(name: string): number {
   let hash = 0x811c9dc5;
   for (let at = Math.max(0, name.length - 48); at < name.length; at++)

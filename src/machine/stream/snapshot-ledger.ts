@@ -5,7 +5,7 @@ import type { SnapshotCommand, StreamSettings } from './commands.js';
 /** The size of the snapshots after the previous range, up to and including a record. */
 type Range = readonly [lastIndex: number, bytes: number];
 
-/** What a stream's state knows about its aggregate snapshots. Its size does not depend on their number. */
+/** Tracks the validity and size of a stream's aggregate snapshots. Its own size does not depend on their number. */
 export interface SnapshotLedger {
   /** The first log index after the latest discard. Snapshots in earlier records are invalid. */
   readonly validFrom: number;

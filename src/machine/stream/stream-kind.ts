@@ -31,35 +31,34 @@ import { SnapshotAdmission } from './snapshot-ledger.js';
 import { StreamMachine } from './stream-machine.js';
 import { ValidationAdmission } from './validation.js';
 
-/** A batch that stands in the leader's log and has not taken effect. */
+/** A batch in the leader's log that is not applied yet. */
 interface TailBatch {
   readonly producer: number;
   readonly sequence: number;
   readonly index: LogIndex;
 }
 
-/** What of the state a leader decides by. */
+/** The parts of the state that admission depends on. */
 type Decided = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
   Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger'>>;
 
 /**
- * A leader's decisions about a stream's commands, against its whole log: what has taken effect, and what this leader
- * has appended since. A batch with a stamp goes in once it is the next of its producer. Everything else that a producer
- * is told, be it the ids of a first attempt or a refusal, depends on committed records only.
+ * Decides which stream commands the leader appends, based on the applied state and the records appended since. A
+ * producer's batch is appended only if it has the next sequence. Any other response, whether a rejection or the ids of
+ * an earlier attempt, depends only on committed records.
  *
- * A producer without a name registers itself with its first batch. So where the producer is not known, that batch is
- * either new, or its first attempt was forgotten along with the producer. The stamp tells them apart: it names a record
- * behind which all batches of the producer stand. Where that record is not before the last use of any producer that
- * was forgotten, this producer is none of them.
+ * An unnamed producer registers with its first batch. Such a batch from an unknown producer is either new, or a retry
+ * whose first attempt was forgotten with the producer. To distinguish them, its stamp holds `bornAfter`, a log index
+ * that precedes all of the producer's batches. If no forgotten producer has a batch after that index, it must be new.
  */
 export class StreamAdmission implements Admission<StreamCommand, StreamMachine> {
-  /** The batches that this leader has appended, in the order of the log. */
+  /** The unapplied batches that this leader has appended, in log order. */
   private readonly tail = new BoundedQueue<TailBatch>(Number.POSITIVE_INFINITY);
-  /** The same, by producer. */
+  /** The batches in `tail`, by producer id. */
   private readonly tails = new Map<number, TailBatch[]>();
-  /** The last opening of each name that was appended in this term and has not taken effect. */
+  /** The index of the last unapplied `producer` record of this term, by producer name. */
   private readonly openings = new Map<string, LogIndex>();
-  /** The last change of each consumer group that was appended in this term and has not taken effect. */
+  /** The index of the last unapplied `group` record of this term, by consumer group. */
   private readonly changedGroups = new Map<string, LogIndex>();
   private readonly guards = new GuardAdmission();
   private readonly validation = new ValidationAdmission();
@@ -72,8 +71,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   }
 
   /**
-   * A batch that is in the stream is known by its stamp, also where its own events break its conditions now, or the
-   * stream asks something else of them than it did.
+   * A duplicate batch is recognized by its stamp, even if its own events now violate its conditions or the validation
+   * settings have changed.
    */
   decide(command: StreamCommand, machine: Decided): Decision {
     if (command.kind === 'settings' && command.validation !== undefined)
@@ -83,7 +82,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind !== 'events') return APPEND;
     if (command.schedule !== undefined) return this.schedule.decide(command.schedule, machine.schedule);
     const { guard, check, progress } = command;
-    // Before all else: whatever is looked at again keeps its order so.
+    // Check this first, so that batches that need revalidation keep their order.
     const outdated = command.body.count === 0 ? undefined : this.validation.outdated(check, machine.validation);
     if (outdated !== undefined) return outdated;
     const decision = this.decideStamp(command, machine.producers);
@@ -100,7 +99,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     return held.kind !== 'append' || progress === undefined ? held : this.decideProgress(progress, machine.groups);
   }
 
-  /** What was delivered before a group was set back counts no more: nor does what came of it. */
+  /** Rejects progress for deliveries from an earlier term, or from before the consumer group was reset or deleted. */
   private decideProgress(progress: Progress, groups: Pick<ConsumerGroups, 'get'>): Decision {
     const { group, generation, term } = progress;
     if (term !== this.term)
@@ -115,7 +114,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     const body = check?.sent ?? appended;
     if (stamp.producer === 0) return APPEND;
     const producer = known.get(stamp.producer);
-    // The record that gives the producer's name its next epoch.
+    // Wait for any pending record that increments the producer's epoch.
     const opening = this.openings.size === 0 ? undefined : this.openings.get(producer?.name ?? '');
     if (opening !== undefined) return { kind: 'wait', index: opening };
     const tail = this.tails.get(stamp.producer) ?? [];
@@ -161,7 +160,9 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
 
 const APPEND: Decision = { kind: 'append' };
 
-/** The producer has batches in the tail, and is not known: its first one is among them, or it was just forgotten. */
+/**
+ * Handles an unknown producer with unapplied batches. Either its first batch is among them, or it was just forgotten.
+ */
 function decideBeforeFirst(
   stamp: ProducerStamp,
   body: BatchBody,
@@ -174,7 +175,7 @@ function decideBeforeFirst(
   return { kind: 'wait', index: last.index };
 }
 
-/** What tells only how far a group has come is nobody's batch. */
+/** Whether the named producer sent this command. Internal events and progress without events always pass. */
 function isOf(name: string, { stamp, body, isOwn }: AppendCommand, known: KnownProducers): boolean {
   if (isOwn || body.count === 0) return true;
   const producer = known.get(stamp.producer);
@@ -249,7 +250,7 @@ function forgotten({ producer }: ProducerStamp): string {
   );
 }
 
-/** What runs on the group of a stream. */
+/** The state machine definition for a stream's Raft group. */
 export const STREAM_KIND: MachineKind<StreamCommand, StreamMachine> = {
   name: 'stream',
   initial: () => StreamMachine.initial(),
@@ -258,7 +259,7 @@ export const STREAM_KIND: MachineKind<StreamCommand, StreamMachine> = {
   write: writeCommands,
 };
 
-/** Batches one behind the other; of other commands a record holds one. */
+/** Writes batches back to back. A record of any other kind holds a single command. */
 function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], place: RecordPlace): void {
   let offset = 0;
   let baseCounter: number = place.firstCounter;

@@ -52,16 +52,16 @@ interface State {
   index: LogIndex;
   nextCounter: Counter;
   timeMs: number;
-  /** Log time, as the silence of producers is measured by it: a leap counts as one step. */
+  /** The clock that ages producers. It follows log time, but a large jump counts as one limited step. */
   producersMs: number;
-  /** Where log time was set back, ascending by index and by time. */
+  /** The points at which log time was reset, sorted by both index and time. */
   corrections: readonly LogTimeCorrection[];
-  /** Undefined until a record has set them, if only to nothing. */
+  /** Undefined until the first `settings` record, even one that sets no limits. */
   settings: StreamSettings | undefined;
-  /** Undefined where the stream asks nothing of its events. */
+  /** Undefined if the stream has no validation settings. */
   validation: Validation | undefined;
   begin: LogBegin;
-  /** By name; another array after each change. */
+  /** Sorted by name. Each change replaces the array. */
   channels: readonly Channel[];
   schedule: ScheduleState | undefined;
   /** Undefined if the stream never had one. */
@@ -69,7 +69,7 @@ interface State {
   snapshotLedger: SnapshotLedger | undefined;
 }
 
-/** The line before the producers; what has nothing to say is left out. */
+/** The first line of the encoded state. Fields with default values are omitted. */
 type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'channels'> &
   Partial<Pick<State, 'producersMs' | 'corrections' | 'validation' | 'channels'>> & {
     readonly groups?: ReturnType<ConsumerGroups['encoded']>;
@@ -90,19 +90,18 @@ function withLines(lines: readonly Uint8Array[], rest: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** The line at the begin, and what is behind it. */
+/** Splits off the first line. */
 function splitLine(bytes: Uint8Array): readonly [line: Uint8Array, rest: Uint8Array] {
   const end = bytes.indexOf(LINE_END);
   return end === -1 ? [bytes, new Uint8Array(0)] : [bytes.subarray(0, end), bytes.subarray(end + 1)];
 }
 
 /**
- * What a stream's committed records mean: one state, reached by applying them in the order of the log, and the same on
- * every node that has applied as many. No clock, no random number and no option of a node has a part in it.
+ * The replicated state machine of a stream. Nodes that have applied the same committed records have the same state, so
+ * it must not depend on clocks, randomness or node configuration.
  *
- * The log's segments begin with an encoded state each, so that a node that
- * starts, or gets a snapshot, applies only what comes after one. Equal states
- * have equal bytes.
+ * Each log segment starts with an encoded state, so a node that starts or receives a snapshot only replays the records
+ * after it. Equal states produce identical bytes.
  */
 export class StreamMachine implements StateMachine {
   private readonly state: State;
@@ -117,7 +116,7 @@ export class StreamMachine implements StateMachine {
     this.groups = groups;
   }
 
-  /** The state of a stream without a record. */
+  /** Creates the state of an empty log. */
   static initial(): StreamMachine {
     const begin = { firstCounter: counter(1), index: logIndex(0) };
     const place = { index: logIndex(0), nextCounter: counter(1), timeMs: 0, producersMs: 0 };
@@ -138,8 +137,8 @@ export class StreamMachine implements StateMachine {
   }
 
   /**
-   * The inverse of {@link encode}, of bytes whose checksum was verified. Throws UPGRADE_NEEDED where a newer version
-   * wrote them.
+   * The inverse of {@link encode}. The checksum must already be verified. Throws UPGRADE_NEEDED if a newer version
+   * wrote the bytes.
    */
   static decode(bytes: Uint8Array): StreamMachine {
     const [line, behind] = splitLine(bytes);
@@ -179,7 +178,7 @@ export class StreamMachine implements StateMachine {
     return finish(this.encodeInSteps());
   }
 
-  /** A line of JSON, one with the attempts of each webhook, and the producers. */
+  /** Encodes a line of JSON, then one line of attempts per webhook, then the producers. */
   *encodeInSteps(): Work<Uint8Array> {
     const { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels } = this.state;
     const line = encodeContent({
@@ -199,7 +198,7 @@ export class StreamMachine implements StateMachine {
       producers: this.legacy?.encoded(),
     });
     if (this.legacy !== undefined) return line;
-    // As they are now: another step may find others.
+    // Capture the attempts now, because they may change between steps.
     const attempts = this.groups.attempts();
     const producers = yield* this.table.encodeInSteps();
     const lines = [line];
@@ -218,27 +217,27 @@ export class StreamMachine implements StateMachine {
     return this.state.nextCounter;
   }
 
-  /** Log time, UTC milliseconds, as of the last record. */
+  /** The log time of the last applied record, in UTC milliseconds. */
   get timeMs(): number {
     return this.state.timeMs;
   }
 
-  /** Where the log comes to a time, UTC milliseconds. */
+  /** Returns a predicate for finding the first record appended at or after a time in UTC milliseconds. */
   timeBound(soughtMs: number): TimeBound {
     return timeBound(this.state.corrections, soughtMs, this.state.begin.index);
   }
 
-  /** The time by which a record was appended, UTC milliseconds. */
+  /** The latest time at which a record can have been appended, in UTC milliseconds. */
   appendedByMs(record: TimedPlace): number {
     return appendedByMs(this.state.corrections, record);
   }
 
-  /** Undefined until they were set for the first time: those of a new stream are set by its first leader. */
+  /** Undefined until the stream's first leader sets the initial settings. */
   get settings(): StreamSettings | undefined {
     return this.state.settings;
   }
 
-  /** What it asks of its events; undefined where that is nothing. Another object after each change. */
+  /** Undefined if the stream has no validation settings. Each change replaces the object. */
   get validation(): Validation | undefined {
     return this.state.validation;
   }
@@ -251,7 +250,7 @@ export class StreamMachine implements StateMachine {
     return this.state.begin.index;
   }
 
-  /** By name; another array after each change. */
+  /** Sorted by name. Each change replaces the array. */
   get channels(): readonly Channel[] {
     return this.state.channels;
   }
@@ -280,7 +279,7 @@ export class StreamMachine implements StateMachine {
     return this.table;
   }
 
-  /** What is remembered of a named producer; undefined where it was never opened, or was forgotten. */
+  /** Returns undefined if the producer was never opened or has been forgotten. */
   producerNamed(name: string): ProducerState | undefined {
     return this.table.withName(name);
   }
@@ -297,10 +296,7 @@ export class StreamMachine implements StateMachine {
     (this.legacy ?? this.table).expire(producersMs);
   }
 
-  /**
-   * Whatever a clock says, one record ages producers by no more than a step: a single wrong time must not make all of
-   * them forgotten.
-   */
+  /** Limits how much one record ages producers, so that a single wrong timestamp cannot expire them all. */
   private producersMsAfter(timeMs: number): number {
     const { timeMs: beforeMs, producersMs } = this.state;
     if (this.table.size === 0) return timeMs;
@@ -355,7 +351,7 @@ export class StreamMachine implements StateMachine {
         this.state.corrections = corrected(this.state.corrections, record);
         return;
       default:
-        // A kind of a stream without a case would change the state on no node, and nothing would tell of it.
+        // The compiler checks that every stream record kind has a case. A missing one would otherwise go unnoticed.
         throw new AssertionFailure(`unexpected ${kind satisfies ClusterRecordKind} record in a stream's log`);
     }
   }
@@ -368,7 +364,10 @@ export class StreamMachine implements StateMachine {
     this.legacy = undefined;
   }
 
-  /** Two leaders may have said it in turn: it never goes back, and never beyond what there is. */
+  /**
+   * Advances the start of the log. Successive leaders may both propose this, so it ignores a record that would move the
+   * start backwards or past the end.
+   */
   private beginAt({ scheduled = 0, ...begin }: LogBeginContent, recordIndex: LogIndex, nextCounter: Counter): void {
     if (begin.firstCounter <= this.state.begin.firstCounter) return;
     if (begin.firstCounter > nextCounter || begin.index >= recordIndex) return;
@@ -381,7 +380,7 @@ export class StreamMachine implements StateMachine {
 
   private progress(progress: GroupProgress): void {
     this.groups.progress(progress);
-    // The begin may have gone on since the parked events were chosen.
+    // The start of the log may have advanced since the parked events were selected.
     if (progress.unparking !== undefined) this.groups.beginAt(this.state.begin.firstCounter);
   }
 }

@@ -3,27 +3,27 @@ import { checkProducerName, compileGlob, excerpt, SYSTEM_NAMESPACE_PREFIX } from
 import type { Decision } from '../state-machine.js';
 import type { BatchBody } from './known-batches.js';
 
-/** What the data of events has to be whose namespace matches a glob. */
+/** The schema for the data of events whose namespace matches a glob. */
 export interface EventSchema {
   readonly glob: string;
-  /** A JSON Schema, as text; in a change of the settings: empty to remove the one of that glob. */
+  /** A JSON Schema as text. In a settings change, an empty string removes the glob's schema. */
   readonly schema: string;
 }
 
-/** What a stream asks of its events, and of their producer. Another object after each change. */
+/** A stream's restrictions on events and producers. Each change replaces the object. */
 export interface Validation {
-  /** By glob. */
+  /** Sorted by glob. */
   readonly schemas: readonly EventSchema[];
-  /** An event that breaks a schema is kept as a dead letter; else it is refused with its batch. */
+  /** Whether an event that violates a schema is stored as a dead letter. Otherwise its whole batch is rejected. */
   readonly deadLetters: boolean;
-  /** The name of the producer that alone may append; in a change: empty for anybody. */
+  /** The name of the only producer that may append. In a settings change, an empty string removes the restriction. */
   readonly writer?: string;
 }
 
-/** What is left alone stays as it is. */
+/** A partial update. Omitted fields are unchanged. */
 export type ValidationChanges = Partial<Validation>;
 
-/** Throws INVALID_ARGUMENT where a glob is none, or comes twice. The schemas themselves are read elsewhere. */
+/** Throws INVALID_ARGUMENT if a glob is invalid or duplicated. The schemas themselves are checked elsewhere. */
 export function checkValidationChanges({ schemas = [], writer = '' }: ValidationChanges, field: string): void {
   if (writer !== '') checkProducerName(writer, 'writer');
   if (schemas.length > LIMITS.eventSchemas)
@@ -39,7 +39,7 @@ export function checkValidationChanges({ schemas = [], writer = '' }: Validation
   }
 }
 
-/** Undefined where a stream asks for nothing. */
+/** Applies changes to the validation settings. Returns undefined if no restriction remains. */
 export function changedValidation(
   before: Validation | undefined,
   changes: ValidationChanges | undefined,
@@ -58,16 +58,16 @@ export function changedValidation(
   return { schemas: kept, deadLetters, ...(writer === '' ? {} : { writer }) };
 }
 
-/** What came of holding the events of a batch against what the stream asked for then. */
+/** The result of validating a batch against the settings that were current at the time. */
 export interface BatchCheck {
   readonly validation: Validation | undefined;
-  /** Why they are not taken. */
+  /** Set if the batch is rejected. */
   readonly refusal?: FlotillaError | undefined;
-  /** The batch as its producer has sent it, where some of its events are dead letters now. */
+  /** The batch as the producer sent it. Set if some of its events were turned into dead letters. */
   readonly sent?: BatchBody | undefined;
 }
 
-/** The settings have changed since the events were looked at: look again, and propose again. */
+/** The validation settings changed after the batch was validated. Validate it again and retry. */
 export class OutdatedCheck extends FlotillaError {
   constructor() {
     super('NOT_READY', "the stream's validation settings changed; nothing was appended: try again");
@@ -75,21 +75,21 @@ export class OutdatedCheck extends FlotillaError {
 }
 
 /**
- * A leader's decisions about what its stream asks of events. A change of that is in force for everything behind it in
- * the log, whether it has taken effect or not: what comes meanwhile waits for it.
+ * Enforces validation settings on the leader. A change governs all later records in the log even before it is applied,
+ * so commands that arrive in the meantime wait for it.
  */
 export class ValidationAdmission {
-  /** The last change that was appended in this term and has not taken effect. */
+  /** The index of the last unapplied settings change of this term. */
   private changedAt: LogIndex | undefined;
 
-  /** Undefined where the events were held against what is asked of them at the end of the log. */
+  /** Returns undefined if the batch was validated against the latest settings in the log. */
   outdated(check: BatchCheck | undefined, inForce: Validation | undefined): Decision | undefined {
     if (this.changedAt !== undefined) return { kind: 'wait', index: this.changedAt };
     if (check?.validation === inForce) return undefined;
     return { kind: 'refuse', error: new OutdatedCheck(), isCertain: true };
   }
 
-  /** A stream has so many schemas, and no more: they stand in each checkpoint. */
+  /** Limits the number and size of schemas, because every checkpoint stores them. */
   decideChange(changes: ValidationChanges, inForce: Validation | undefined): Decision {
     if (this.changedAt !== undefined) return { kind: 'wait', index: this.changedAt };
     const { schemas = [] } = changedValidation(inForce, changes) ?? {};

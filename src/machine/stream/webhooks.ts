@@ -1,39 +1,39 @@
 import { LIMITS } from '../../base/index.js';
 
-/** How a webhook writes an event: in the JSON form of docs/guides/http.md, or as a CloudEvent. */
+/** The payload formats of a webhook: the JSON form in docs/guides/http.md, or a CloudEvent. */
 export const WEBHOOK_FORMATS = ['json', 'cloudevents'] as const;
 export type WebhookFormat = (typeof WEBHOOK_FORMATS)[number];
 
-/** What becomes of an event that was sent in vain as often as it may: it is parked, or the webhook pauses with it. */
+/** The actions after an event's last attempt fails: park the event, or pause the webhook at it. */
 export const UNDELIVERABLE = ['park', 'pause'] as const;
 export type Undeliverable = (typeof UNDELIVERABLE)[number];
 
 export interface WebhookSecret {
-  /** `whsec_` and Base64, as Standard Webhooks has it. */
+  /** `whsec_` followed by Base64, as specified by Standard Webhooks. */
   readonly secret: string;
-  /** Nothing is signed with it from then on, UTC milliseconds; absent: it has no end. */
+  /** The time at which signing with this secret stops, in UTC milliseconds. Absent if it does not expire. */
   readonly untilMs?: number;
 }
 
-/** Where the events of a consumer group go by themselves. */
+/** The settings for pushing a consumer group's events to a URL. */
 export interface Webhook {
   readonly url: string;
   readonly format: WebhookFormat;
-  /** Each request is signed with all of them. The newest is the first. */
+  /** Newest first. Each request is signed with all of them. */
   readonly secrets: readonly WebhookSecret[];
-  /** An attempt may take so long. */
+  /** The timeout of one attempt. */
   readonly timeoutMs: number;
   readonly maxRedirects: number;
-  /** Requests, evenly spaced; 0: no limit. */
+  /** The maximum request rate, or 0 for no limit. Requests are evenly spaced. */
   readonly maxPerMinute: number;
   readonly onUndeliverable: Undeliverable;
   /** Custom request headers. Their values are secrets. Requires cluster version 4. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Whether `webhook-id` includes the stream's incarnation. Requires cluster version 4. */
   readonly uniqueIds?: boolean;
-  /** Why nothing is sent; empty: it is, in … */
+  /** The reason why the webhook is paused, or empty if it is active. */
   readonly pausedFor: string;
-  /** … this incarnation of the stream: what was restored from a backup would send all of it a second time. */
+  /** The webhook sends only in this incarnation of the stream, so that a restored backup does not resend everything. */
   readonly incarnation: string;
 }
 
@@ -43,34 +43,34 @@ export function pauseOf(webhook: Pick<Webhook, 'pausedFor' | 'incarnation'>, inc
   return 'the stream was restored; resume the webhook if this copy should send';
 }
 
-/** One request of a webhook, and what came of it. */
+/** One webhook request and its outcome. */
 export interface WebhookAttempt {
-  /** Of the event. */
+  /** The event's id. */
   readonly id: string;
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** When it began, UTC milliseconds. */
+  /** The start time in UTC milliseconds. */
   readonly atMs: number;
   readonly tookMs: number;
-  /** Of HTTP; 0 where there was no answer. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
-  /** Why there was none, or not the whole; empty: there was. */
+  /** The reason why the response was missing or incomplete. Empty if it was complete. */
   readonly error: string;
-  /** How the answer begins. */
+  /** The start of the response body. */
   readonly answer: string;
 }
 
-/** What the leader writes down of an attempt. */
+/** An attempt as the leader records it in the log. */
 export interface AttemptReport {
   readonly attempt: WebhookAttempt;
-  /** The webhook pauses from then on, for this reason. */
+  /** If set, the webhook is paused for this reason. */
   readonly pausedFor?: string | undefined;
 }
 
-/** The part of a consumer group that a webhook has beside the others. */
+/** The fields that only webhook consumer groups have. */
 export interface WebhookState {
   readonly webhook?: Webhook;
-  /** The last ones, in the order in which they were written down. */
+  /** The most recent attempts, in the order in which they were recorded. */
   readonly attempts?: readonly WebhookAttempt[];
 }
 
