@@ -3,29 +3,29 @@ import { callerGone } from './status.js';
 
 interface Waiter {
   readonly amount: number;
-  /** With an error where it gets nothing. */
+  /** Ends the wait, with an error if the amount was not granted. */
   end(error?: FlotillaError): void;
 }
 
 /**
- * What many share, such as memory: each takes what it needs, and gives it back. Where there is too little left, callers
- * are served in the order in which they came; one that waits too long is refused.
+ * A weighted semaphore for a shared resource, such as memory. When it is exhausted, callers are served in FIFO order
+ * and rejected after a timeout.
  */
 export class Allowance {
   private readonly refusal: string;
-  /** In the order in which they came. */
+  /** In arrival order. */
   private readonly waiting = new Set<Waiter>();
   private left: number;
 
-  /** `refusal`: what those are told that waited in vain. */
+  /** `refusal` is the error message for callers that time out or find the queue full. */
   constructor({ amount, refusal }: { readonly amount: number; readonly refusal: string }) {
     this.left = amount;
     this.refusal = refusal;
   }
 
   /**
-   * Undefined where it was there at once. Rejects with TOO_MANY_REQUESTS, and with CANCELLED when `signal` is aborted
-   * first.
+   * Returns undefined if the amount was granted immediately, and a promise otherwise. Rejects with TOO_MANY_REQUESTS,
+   * or with CANCELLED if `signal` is aborted first.
    */
   take(amount: number, signal?: AbortSignal): Promise<void> | undefined {
     if (!this.isOpen) return this.wait(amount, signal);
@@ -39,8 +39,8 @@ export class Allowance {
   }
 
   /**
-   * Lets one go on, with the promises that it sets going: it may take more than it has asked for, which shows only
-   * then, and must not be left to the next one as well.
+   * Resumes one waiter per callback, so that its microtasks run before the next one is considered. It may take more
+   * than it requested, and that amount must not be granted twice.
    */
   private readonly next = (): void => {
     const [first] = this.waiting;
@@ -50,7 +50,7 @@ export class Allowance {
     setImmediate(this.next);
   };
 
-  /** Whether the next caller gets something at once. */
+  /** Whether the next caller would be served without waiting. */
   get isOpen(): boolean {
     return this.left > 0 && this.waiting.size === 0;
   }
@@ -59,7 +59,7 @@ export class Allowance {
     return this.left <= 0;
   }
 
-  /** It turned out to be so much more, which could not be known before: the next caller waits for it. */
+  /** Takes an extra amount that could not be known in advance. Never waits, but may delay later callers. */
   takeMore(amount: number): void {
     this.left -= amount;
   }

@@ -14,7 +14,7 @@ export class CallExpiries<Call extends OpenCall = InboundStream> {
     this.onExpired = onExpired;
   }
 
-  /** Watches an authenticated call. The calls on its connection with the authorization `renews` adopt its token. */
+  /** Watches an authenticated call. Open calls on its connection whose authorization is `renews` adopt its token. */
   watch(call: Call, renews?: string | string[]): void {
     if (renews !== undefined) {
       const replaced = [...this.timers.keys()].filter(({ credentials }) => credentials.authorization === renews);

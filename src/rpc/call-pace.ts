@@ -1,21 +1,20 @@
 import { BoundedQueue, LIMITS } from '../base/index.js';
 
-/** Calls that begin and end, and their messages, may take so long in each turn of the event loop. */
+/** The time budget for call starts, messages and call ends in one event loop iteration. */
 const TURN_MS = 5;
 
 /**
- * Lets calls begin, go on and end, and no more of them in one turn of the event loop than there is time for: one packet
- * may begin hundreds or bring as many messages, and one connection that breaks may end thousands. What consensus and
- * other callers wait for comes in between. Those of one connection keep their order; connections take turns, so that
- * none keeps others waiting.
+ * Spreads call starts, messages and call ends over event loop iterations, so that they cannot starve consensus or other
+ * callers. One packet can start hundreds of calls, and one broken connection can end thousands. Steps of one connection
+ * keep their order, and connections are served round-robin.
  */
 export class CallPace {
-  /** By connection; the one whose turn it is comes first. */
+  /** Queued steps per connection, in round-robin order. */
   private readonly waiting = new Map<object, BoundedQueue<() => void>>();
-  /** When the first one went on in this turn; undefined where none has yet. */
+  /** When the first step of this iteration ran, or undefined if none has. */
   private turnSinceMs: number | undefined;
 
-  /** At once where there is time, and nothing that came before still waits. */
+  /** Runs `step` immediately if there is time and nothing is queued. Otherwise queues it. */
   run(connection: object, step: () => void): void {
     if (this.waiting.size === 0 && this.hasTime()) {
       step();
@@ -24,7 +23,7 @@ export class CallPace {
     this.enqueue(connection, step);
   }
 
-  /** Never at once: for a step that only sets work going, of which thousands would seem to take no time. */
+  /** Queues `step` even if there is time. Use it for steps that only start work, whose real cost is not measured. */
   enqueue(connection: object, step: () => void): void {
     const queue = this.waiting.get(connection) ?? new BoundedQueue(LIMITS.waitingCalls);
     this.waiting.set(connection, queue);
@@ -33,14 +32,14 @@ export class CallPace {
   }
 
   /**
-   * Undefined where there is time for the next message of a call, else a promise of its turn. It does not queue behind
-   * others while there is time: messages that are taken in together share an entry of the log.
+   * Returns undefined if there is time for a call's next message, or a promise that resolves when it may run. It skips
+   * the queue while there is time, because messages that are accepted together share a log entry.
    */
   turnOf(connection: object): Promise<void> | undefined {
     return this.hasTime() ? undefined : new Promise((resolve) => this.enqueue(connection, resolve));
   }
 
-  /** One of these runs for each that waits, with the promises that it sets going. */
+  /** Scheduled once per queued step, so that each step's microtasks run before the next time check. */
   private readonly next = (): void => {
     if (!this.hasTime()) {
       setImmediate(this.next);
@@ -59,7 +58,7 @@ export class CallPace {
     const nowMs = performance.now();
     if (this.turnSinceMs === undefined) {
       this.turnSinceMs = nowMs;
-      // Runs before those that wait, of the next turn.
+      // Runs before the queued steps of the next iteration.
       setImmediate(() => {
         this.turnSinceMs = undefined;
       });

@@ -47,7 +47,7 @@ export class CallToken {
     if (this.token !== undefined) this.source.accepted(this.token);
   }
 
-  /** The error to report for the failed call. A wrong password is UNAUTHENTICATED too, but names another field. */
+  /** Returns the error to report for the call. A wrong password is also UNAUTHENTICATED, but names another field. */
   explain(error: FlotillaError): FlotillaError {
     if (this.token !== undefined && error.code === 'UNAUTHENTICATED' && error.message.startsWith('authorization:'))
       this.failure ??= this.source.rejected(this.token, error);

@@ -1,29 +1,29 @@
 import { ByteBudget, type Caller, LIMITS, NOBODY } from '../base/index.js';
 import { UnsentResponses } from './flow-control.js';
 
-/** What may be held for some calls: requests that came in, and responses that their connections have not taken. */
+/** The memory budgets of a set of calls, for received requests and unsent responses. */
 export interface Budgets {
   readonly inbound: ByteBudget;
   readonly unsent: UnsentResponses;
 }
 
-/** What all calls of a principal share; of callers that do not say who they are, those of an address. */
+/** The budgets shared by all calls of a principal, or of an address for anonymous callers. */
 interface Share extends Budgets {
-  /** Connections that they come by. */
+  /** The number of connections that use this share. */
   connections: number;
   calls: number;
 }
 
-/** What a node holds for its callers. No principal, and no address of those that have none, can use up all of it. */
+/** A node's memory budgets for callers. No single principal or anonymous address can exhaust them. */
 export class CallerBudgets {
-  /** What all of them share. */
+  /** The budgets shared by all callers. */
   readonly node: Budgets = {
     inbound: new ByteBudget(LIMITS.inboundBytes),
     unsent: new UnsentResponses(LIMITS.unsentBytes),
   };
   private readonly shares = new Map<string, Share>();
 
-  /** `address`: that of the connection's peer. */
+  /** `address` is the connection's remote address. */
   connected(address: string): ConnectionBudgets {
     return new ConnectionBudgets(address, this);
   }
@@ -46,7 +46,7 @@ export class CallerBudgets {
   }
 }
 
-/** One connection's part of that. A proxy may bring the calls of many principals on one. */
+/** One connection's budgets, split by principal, because a proxy may carry many principals on one connection. */
 export class ConnectionBudgets {
   private readonly address: string;
   private readonly node: CallerBudgets;
@@ -58,8 +58,8 @@ export class ConnectionBudgets {
   }
 
   /**
-   * What a call of this caller may hold, until `ended` is called; undefined where its principal has as many calls under
-   * way as it may.
+   * Counts a call until `ended` is called, and returns its budgets. Returns undefined if the caller has reached its
+   * limit of calls in flight.
    */
   begin(caller: Caller): (Budgets & { readonly ended: () => void }) | undefined {
     const { account, principal } = caller;

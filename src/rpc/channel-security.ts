@@ -4,12 +4,12 @@ import { invalidArgument, messageOf, present } from '../base/index.js';
 import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
 
 /**
- * The name that stands in the certificate of every node, whatever its address is. A cluster's authority vouches for its
- * nodes alone, and no public one does for a name below "internal".
+ * The name in every node's certificate, regardless of its address. A cluster's CA signs only for its own nodes, and no
+ * public CA issues certificates under ".internal".
  */
 export const NODE_NAME = 'node.flotilla.internal';
 
-/** What the name of every cluster's authority begins with. */
+/** The common name prefix of every cluster CA. */
 export const AUTHORITY_NAME = 'Flotilla cluster authority';
 
 /** A certificate and its private key, each as PEM. */
@@ -19,20 +19,20 @@ export interface Identity {
 }
 
 export interface ChannelSecurityOptions {
-  /** Certificates of the authorities that vouch for the nodes, as PEM; none: those that Node.js knows. */
+  /** Trusted CA certificates, as PEM. If empty, the root certificates of Node.js are used. */
   readonly authorities?: readonly string[] | undefined;
-  /** What the caller shows of itself. */
+  /** The client certificate and key. */
   readonly identity?: Identity | undefined;
-  /** An API key or a token, which goes out with every call. */
+  /** An API key or token, sent with every call. */
   readonly apiKey?: string | undefined;
 }
 
 /**
- * How connections are encrypted, and as whom they call. The types of our client lead here, and name no package: what
- * grpc-js needs of it is found by {@link channelPartsOf}.
+ * The TLS settings and credentials of connections. The client's public types refer to this, so it must not mention
+ * grpc-js types. {@link channelPartsOf} returns the grpc-js objects.
  */
 export interface ChannelSecurity {
-  /** Every call sends them. */
+  /** Headers sent with every call. */
   readonly headers: Readonly<Record<string, string>>;
   /** @internal Replaces the network, for a store or test cluster in this process. */
   readonly route?: (address: string) => ChannelParts;
@@ -57,14 +57,14 @@ function withParts(security: ChannelSecurity, parts: ChannelParts): ChannelSecur
   return security;
 }
 
-/** Plain connections, over which nobody says who it is. */
+/** Plaintext connections without authentication. */
 export const NO_SECURITY = withParts({ headers: {} }, { credentials: credentials.createInsecure(), options: {} });
 
-/** Encrypted connections. Throws INVALID_ARGUMENT where a certificate or key is none. */
+/** Creates settings for TLS connections. Throws INVALID_ARGUMENT if a certificate or key is invalid. */
 export function channelSecurity({ authorities = [], identity, apiKey }: ChannelSecurityOptions): ChannelSecurity {
   const bytesOf = (pem = ''): Buffer | null => (pem === '' ? null : Buffer.from(pem));
   const roots = bytesOf(authorities.join('\n'));
-  // A node of the cluster proves to be one whatever the name or address is by which it was dialled.
+  // Verify the fixed node name, so that a node can be dialed by any name or address.
   const options = authorities.some(isClusterAuthority) ? { 'grpc.ssl_target_name_override': NODE_NAME } : {};
   const headers: Record<string, string> = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   try {
@@ -75,7 +75,7 @@ export function channelSecurity({ authorities = [], identity, apiKey }: ChannelS
   }
 }
 
-/** Connections that are dialled with it from now on are secured so. Throws as {@link channelSecurity} does. */
+/** Replaces the certificates that `security` uses for new connections. Throws like {@link channelSecurity}. */
 export function renewChannelSecurity(security: ChannelSecurity, options: ChannelSecurityOptions): void {
   PARTS.set(security, channelPartsOf(channelSecurity(options)));
 }

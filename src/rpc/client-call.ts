@@ -7,21 +7,20 @@ import { gateReads } from './grpc-internals/index.js';
 import { errorFromStatus, textOf } from './status.js';
 
 /**
- * Runs `action` once the event loop is back from whatever runs now.
+ * Runs `action` in a later event loop callback. Always cancel calls and close channels through this.
  *
- * A call is cancelled, and a channel closed, only so. What runs now may have been called by Node's HTTP/2 code while it
- * takes in what a connection has received: a stream's end is told while nghttp2 is still closing it, promises that wait
- * for it go on there, and often they give up the other streams of that connection. A reset sends at once whatever
- * waits, and Node puts it off on that stack only if no write had been scheduled before. It then asks for the data of
- * the stream that is just being closed, of which Node knows nothing any more, and gets frames of no bytes, without end:
- * the process spins, grows by hundreds of megabytes a second and hears no signal. (nodejs/node#52952; a process that
- * wakes from a pause, with a ping due and a reset waiting to be read, met it nearly every time.)
+ * The current code may be running inside Node's HTTP/2 receive path: a stream's end is reported while nghttp2 is still
+ * closing it, and the promises that resume there often cancel other streams of the connection. A reset flushes pending
+ * output, and Node defers that only if no write was already scheduled. The flush then requests data from the closing
+ * stream, which Node has already forgotten, and produces empty frames forever. The process spins, grows by hundreds of
+ * megabytes per second and ignores signals. See nodejs/node#52952. It happens almost every time a process resumes from
+ * a pause with a ping due and an unread reset.
  */
 export function offTheStack(action: () => void): void {
   setImmediate(action);
 }
 
-/** Runs `cancel` when `signal` is aborted, or has been, until the function that it returns is called. */
+/** Runs `cancel` when `signal` is aborted, or immediately if it already is. Returns a function to unsubscribe. */
 export function cancelWith(signal: AbortSignal | undefined, cancel: () => void): () => void {
   signal?.addEventListener('abort', cancel, { once: true });
   if (signal?.aborted === true) cancel();
@@ -29,16 +28,16 @@ export function cancelWith(signal: AbortSignal | undefined, cancel: () => void):
 }
 
 /**
- * What a stream of responses may fetch before it is taken, by bytes: grpc-js counts messages, sixteen of them, and the
- * largest has megabytes. The next one is asked for while less than `readAheadBytes` are here and not taken.
+ * Limits the read-ahead of a response stream by bytes. grpc-js buffers 16 messages, each of which can be megabytes. The
+ * next message is fetched only while less than `readAheadBytes` is buffered.
  */
 export class ReadAhead {
-  /** Sizes of the messages that are here and not taken, in order. */
+  /** The sizes of the buffered messages, oldest first. */
   private readonly sizes: number[] = [];
   private bytes = 0;
   private askForNext: (() => void) | undefined;
 
-  /** Decodes as `decode` does, and counts what has arrived. */
+  /** Wraps `decode` to count the bytes of each received message. */
   metered<Response>(decode: (bytes: Buffer) => Response): (bytes: Buffer) => Response {
     return (bytes) => {
       this.sizes.push(bytes.byteLength);
@@ -55,7 +54,7 @@ export class ReadAhead {
     });
   }
 
-  /** The oldest of those that are here belongs to the application now. */
+  /** Records that the application has consumed the oldest buffered message. */
   taken(): void {
     this.bytes -= this.sizes.shift() ?? 0;
     this.askWhereShort();
@@ -69,7 +68,7 @@ export class ReadAhead {
   }
 }
 
-/** Messages that wait between a stream and a slower `for await`. */
+/** The number of messages queued for a slow `for await` loop. */
 const ITERATOR_QUEUE_LENGTH = 16;
 
 export interface CallParts {
@@ -85,11 +84,11 @@ export function callError(failed: ServiceError, parts: Pick<CallParts, 'address'
   return parts.token?.explain(error) ?? error;
 }
 
-/** A stream of responses, as the caller sees it. */
+/** The client side of a response stream. */
 export class ClientReadable<Response> implements AsyncIterable<Response> {
   /**
-   * Resolves when the call is over, with its failure or with nothing; never rejects. Comes before responses that are
-   * still waiting to be taken.
+   * Resolves when the call ends, with its error if it failed. Never rejects. Buffered responses may still be unread at
+   * that point.
    */
   readonly ended: Promise<FlotillaError | undefined>;
   private readonly surface: ClientReadableStream<Response>;
@@ -111,7 +110,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
       surface.on('error', (error: ServiceError) => {
         this.failed ??= callError(error, { address, token });
       });
-      // grpc-js tells the error first, then the status, and both only once.
+      // grpc-js emits the error before the status, and each only once.
       surface.on('status', () => {
         ignoreSignal();
         token?.close();
@@ -120,14 +119,14 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
     });
   }
 
-  /** Runs when the server's headers arrive; `header` has their text values. */
+  /** Calls `listener` when the response headers arrive. `header` looks up a text value. */
   onHeaders(listener: (header: (key: string) => string | undefined) => void): void {
     this.surface.once('metadata', (headers: Metadata) => listener((key) => textOf(headers, key)));
   }
 
   /**
-   * Calls `onMessage` for each response in turn, waiting for the promise that it may return. Resolves when the server
-   * has ended the stream; rejects with the call's failure, after the responses that came before it.
+   * Calls `onMessage` for each response in order, awaiting the promise that it may return. Resolves when the server
+   * ends the stream. If the call fails, rejects after delivering the responses that preceded the failure.
    */
   receive(onMessage: OnMessage<Response>): Promise<void> {
     return this.receiveAll((message) => {
@@ -138,7 +137,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
     });
   }
 
-  /** The same for `for await`; leaving the loop early cancels the call. Use it or `receive`, once. */
+  /** Like `receive`, but for `for await`. Leaving the loop early cancels the call. Use only one of the two, once. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Response, void, void> {
     const queue: Response[] = [];
     let wake = (): void => undefined;
@@ -155,7 +154,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
       isOver = true;
       wake();
     });
-    // Told below, behind the responses that came before.
+    // Rethrown below, after the queued responses.
     over.catch(() => undefined);
     try {
       while (!isOver || queue.length > 0) {
@@ -182,7 +181,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
     return receiveAll(this.surface, onMessage, onBroken, () => this.failed);
   }
 
-  /** Ends the call; what was received and not yet taken is dropped. `failure`: what the caller is told of it. */
+  /** Cancels the call and drops buffered responses. `failure` is the error to report to the caller. */
   cancel(failure?: FlotillaError): void {
     this.failed ??= failure;
     offTheStack(() => this.surface.cancel());
@@ -190,7 +189,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   }
 }
 
-/** A stream in both directions, as the caller sees it. */
+/** The client side of a bidirectional stream. */
 export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
   private readonly duplex: ClientDuplexStream<Request, Response>;
   private readonly outgoing: Outgoing<Request>;
@@ -203,14 +202,14 @@ export class ClientDuplex<Request, Response> extends ClientReadable<Response> {
   }
 
   /**
-   * Undefined where the next message may follow at once, else a promise of that; rejects once the call has failed.
-   * `written` runs when the connection has taken the message; not at all where the call fails before.
+   * Returns undefined if the next message may be sent immediately, or a promise to await first. Rejects once the call
+   * has failed. `written` runs when the message is written to the connection, and never if the call fails before that.
    */
   send(message: Request, written?: () => void): Promise<void> | undefined {
     return this.outgoing.send(message, written);
   }
 
-  /** No further requests; responses go on. */
+  /** Half-closes the call. Responses continue to arrive. */
   end(): void {
     this.duplex.end();
   }

@@ -21,23 +21,23 @@ import { RENEWS_HEADER } from './token-source.js';
 const DEFINITIONS = new WeakMap<RpcService, ServiceDefinition>();
 
 export interface CallOptions {
-  /** Counted from now; a call without it waits as long as its connection lasts. */
+  /** Relative to now. Without it, a call waits for as long as its connection lasts. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface ConnectionOptions extends ChannelBounds {
-  /** What connections have in common that may meet only one cluster. */
+  /** Shared by connections that must all reach the same cluster. */
   readonly cluster?: ClusterPin | undefined;
-  /** Default: that of `cluster`. */
+  /** Default: `cluster.security`. */
   readonly security?: ChannelSecurity | undefined;
 }
 
 /**
- * Calls one service at one address over a connection of its own, which is dialled with the first call and again after
- * it is lost. Failures are FlotillaErrors: UNREACHABLE where nothing was sent, OUTCOME_UNKNOWN where the connection was
- * lost before an answer came. A call is never sent twice.
+ * Calls one service at one address over a dedicated connection, which is opened on the first call and reopened if it is
+ * lost. Calls fail with a FlotillaError: UNREACHABLE if nothing was sent, or OUTCOME_UNKNOWN if the connection was lost
+ * before the response. A call is never retried.
  */
 export class RpcClient<Service extends RpcService> {
   readonly address: string;
@@ -46,7 +46,7 @@ export class RpcClient<Service extends RpcService> {
   private readonly dialling = new Dialling();
   private readonly cluster: ClusterPin;
   private readonly security: ChannelSecurity;
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   private calls = 0;
   private closed = false;
 
@@ -154,8 +154,8 @@ export class RpcClient<Service extends RpcService> {
   }
 
   /**
-   * Dials, and again after failures, until the connection stands. Rejects with UNREACHABLE after `timeoutMs`, and when
-   * this is closed.
+   * Connects, retrying until the connection is established. Rejects with UNREACHABLE after `timeoutMs`, or if the
+   * client is closed.
    */
   async waitForReady(timeoutMs: number): Promise<void> {
     this.assertOpen();
@@ -167,7 +167,7 @@ export class RpcClient<Service extends RpcService> {
       const cause = await new Promise<Error | undefined>((resolve) =>
         channel.watchConnectivityState(state, deadline, resolve),
       );
-      // A closed channel that is asked to connect comes back to life.
+      // Asking a closed channel to connect would revive it.
       this.assertOpen();
       if (cause !== undefined)
         throw new FlotillaError('UNREACHABLE', `${this.address} can't be reached within ${timeoutMs} ms`, { cause });
@@ -175,8 +175,8 @@ export class RpcClient<Service extends RpcService> {
   }
 
   /**
-   * Calls that are under way end by themselves; new ones are refused. With the last of them everything goes that this
-   * client holds, whether its peer answers or not.
+   * Rejects new calls and lets those in flight finish. After the last one, all resources are released, even if the peer
+   * does not respond.
    */
   close(): void {
     if (this.closed) return;
@@ -197,7 +197,7 @@ export class RpcClient<Service extends RpcService> {
     this.releaseWhenIdle();
   }
 
-  /** A peer that answers is told first, and closes its side; one that does not is waited for no longer. */
+  /** Gives a responsive peer time to close its side, then destroys the sockets. */
   private releaseWhenIdle(): void {
     if (this.closed && this.calls === 0)
       setTimeout(() => this.dialling.destroySockets(), LIMITS.connectionFarewellMs).unref();
@@ -219,7 +219,7 @@ export class RpcClient<Service extends RpcService> {
     });
   }
 
-  /** What a call takes whose responses are a stream. */
+  /** Prepares the arguments of a call with a response stream. */
   private stream<Response>(service: RpcService, name: string, options: CallOptions) {
     const { path, requestSerialize: encode, responseDeserialize } = this.method(service, name);
     const { address, cluster } = this;

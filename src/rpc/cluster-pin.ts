@@ -3,14 +3,14 @@ import { type ChannelSecurity, NO_SECURITY } from './channel-security.js';
 import type { TokenSource } from './token-source.js';
 
 /**
- * Names a cluster: in the headers of an answer, that of the node that gives it; in those of a request, the only one
- * whose nodes may take it.
+ * Carries a cluster id. In a response, it is the node's cluster. In a request, it is the only cluster that may accept
+ * the request.
  */
 export const CLUSTER_HEADER = 'flotilla-cluster-id';
 
-/** The cluster that a client has met first, on whichever connection. It takes no answer of another one. */
+/** Pins a client's connections to the first cluster that responds. Responses from other clusters are rejected. */
 export class ClusterPin {
-  /** How all these connections get in. */
+  /** The TLS settings and credentials of these connections. */
   readonly security: ChannelSecurity;
   /** Supplies the bearer token of each call, unless `security` has a fixed one. */
   readonly tokens: TokenSource | undefined;
@@ -21,17 +21,17 @@ export class ClusterPin {
     this.security = security;
   }
 
-  /** Whether a node has ever answered. */
+  /** Whether any node has reported its cluster id yet. */
   get isMet(): boolean {
     return this.clusterId !== undefined;
   }
 
-  /** What goes out with every request. */
+  /** Headers to send with every request. */
   get headers(): Readonly<Record<string, string>> {
     return this.clusterId === undefined ? {} : { [CLUSTER_HEADER]: this.clusterId };
   }
 
-  /** Takes in what an answer names. The error where it is another cluster than before. */
+  /** Records the cluster id of a response. Returns FOREIGN_NODE if it differs from the pinned one. */
   refusal(address: string, clusterId: string | undefined): FlotillaError | undefined {
     this.clusterId ??= clusterId;
     if (clusterId === undefined || clusterId === this.clusterId) return undefined;
@@ -39,7 +39,7 @@ export class ClusterPin {
   }
 }
 
-/** `who` says whose cluster is the wrong one: "this node belongs to". */
+/** `who` is the start of the message, such as "this node belongs to". */
 export function foreignCluster(who: string, clusterId: string, wanted: string | undefined): FlotillaError {
   return new FlotillaError(
     'FOREIGN_NODE',

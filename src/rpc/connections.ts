@@ -1,23 +1,23 @@
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { LIMITS } from '../base/index.js';
 
-/** The largest message that anyone may send: whatever a node lets in must also fit into its append to another node. */
+/** The maximum message size. Any batch that a node accepts must also fit in its append message to a peer. */
 export const MESSAGE_BYTES_MAX = LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes;
 
-/** A connection on which nothing answers a ping within the time-out is closed. */
+/** A connection is closed if a ping gets no response within the timeout. */
 export interface KeepaliveOptions {
   readonly keepaliveTimeMs?: number | undefined;
   readonly keepaliveTimeoutMs?: number | undefined;
 }
 
 export interface ChannelBounds extends KeepaliveOptions {
-  /** What may be on its way from the server, on the whole connection. */
+  /** The flow-control window for responses, over the whole connection. */
   readonly windowBytes?: number | undefined;
   /** Whether to send keepalive pings while there is no call. Default: true. */
   readonly pingsWhenIdle?: boolean | undefined;
 }
 
-/** grpc-js's own defaults for a server are unlimited. */
+/** Sets explicit limits, because grpc-js servers have none by default. */
 export const SERVER_OPTIONS: ChannelOptions = {
   // The server sends its own pings; see keepalive.ts.
   ...bothSides({ keepaliveTimeMs: -1 }),
@@ -27,7 +27,7 @@ export const SERVER_OPTIONS: ChannelOptions = {
   'grpc-node.max_session_memory': LIMITS.sessionMemoryBytes / 1024 / 1024,
 };
 
-/** One connection of its own, dialled again within half a second, and no call ever sent twice. */
+/** Options for a dedicated connection that reconnects within half a second and never retries a call. */
 export function clientOptions(options: ChannelBounds): ChannelOptions {
   return {
     ...bothSides(options),
@@ -38,7 +38,7 @@ export function clientOptions(options: ChannelBounds): ChannelOptions {
     'grpc.keepalive_permit_without_calls': options.pingsWhenIdle === false ? 0 : 1,
     'grpc-node.flow_control_window': options.windowBytes ?? LIMITS.readWindowBytes,
     'grpc.enable_retries': 0,
-    // grpc-js calls a message sent once it lies in this buffer; without it `send` obeys the connection.
+    // grpc-js reports a message as written once it is in this buffer, which would defeat backpressure.
     'grpc.per_rpc_retry_buffer_size': 0,
     'grpc.enable_http_proxy': 0,
   };

@@ -2,14 +2,15 @@ import type { Readable } from 'node:stream';
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { Allowance } from './allowance.js';
 
-/** Called for each message in turn; while the promise that it may return is pending, no further one is taken in. */
+/** Called for each message in order. If it returns a promise, the next message waits until that settles. */
 export type OnMessage<Message> = (message: Message) => Promise<void> | undefined | void;
 
 /**
- * Takes in a stream's messages. Resolves at the sender's regular end, after the last message; rejects with what
- * `onMessage` threw, or with how the stream broke off. A slow `onMessage` holds the sender back by flow control.
- * `onBroken` registers what to do when the stream breaks off, at once if it already has; `failure` is what the stream's
- * end stands for, if it is one.
+ * Consumes a stream's messages, applying backpressure while `onMessage` is busy. Resolves after the last message if the
+ * sender ends normally. Rejects if `onMessage` throws or the stream breaks.
+ *
+ * `onBroken` registers a listener for a broken stream, and must call it immediately if the stream is already broken.
+ * `failure` returns the error that ended the stream, if any.
  */
 export function receiveAll<Message>(
   source: Readable,
@@ -45,7 +46,7 @@ export function receiveAll<Message>(
       }
     };
     onBroken(settle);
-    // A stream that is paused tells of its end all the same, once its last message has been handed over.
+    // A paused stream still emits `end` once its last message has been delivered.
     source.on('end', () => {
       if (pending === undefined) settle(failure());
       else pending.then(() => settle(failure()), settle);
@@ -54,33 +55,33 @@ export function receiveAll<Message>(
   });
 }
 
-/** The part of a grpc-js stream that sends. */
+/** The writable side of a grpc-js stream. */
 interface MessageSink {
   write(message: unknown, written: (error?: Error | null) => void): unknown;
 }
 
 /**
- * Sends messages under flow control. Without it grpc-js queues without bound: what counts here is what the other side's
- * windows have not yet taken.
+ * Sends messages with backpressure, because grpc-js queues them without limit. Counts the messages that have not yet
+ * passed the receiver's flow-control window.
  */
 export class Outgoing<Message> {
   private readonly sink: MessageSink;
   private readonly hasCapacity: () => boolean;
   private unsent = 0;
-  /** Why nothing can be sent any more. */
+  /** The error that broke the stream, if any. */
   broken: Error | undefined;
-  /** Senders that wait for the connection, all with one promise. */
+  /** The promise shared by all blocked senders. */
   private waiting: Promise<void> | undefined;
   private endWaiting: (error?: Error) => void = () => undefined;
   private onFlushed: (() => void) | undefined;
 
-  /** `hasCapacity`: whether more may be sent, beside the bound on messages. */
+  /** `hasCapacity` is an extra condition for sending, in addition to the limit on unsent messages. */
   constructor(sink: MessageSink, hasCapacity = () => true) {
     this.sink = sink;
     this.hasCapacity = hasCapacity;
   }
 
-  /** Undefined where the next message may follow at once, else a promise of that. Rejects once the stream is broken. */
+  /** Returns undefined if the next message may be sent now, or a promise to await. Rejects if the stream is broken. */
   send(message: Message, written?: () => void): Promise<void> | undefined {
     if (this.broken !== undefined) return observed(Promise.reject(this.broken));
     this.unsent++;
@@ -94,7 +95,7 @@ export class Outgoing<Message> {
     return this.waiting;
   }
 
-  /** Resolves when the connection has taken all that was sent, or the stream is broken. */
+  /** Resolves when all messages are written to the connection, or the stream is broken. */
   async flushed(): Promise<void> {
     if (this.unsent === 0 || this.broken !== undefined) return;
     await new Promise<void>((resolve) => {
@@ -102,7 +103,7 @@ export class Outgoing<Message> {
     });
   }
 
-  /** From now on nothing can be sent; a sender that waits hears why. */
+  /** Fails blocked and future sends with `error`. */
   break(error: Error): void {
     this.broken ??= error;
     this.waiting = undefined;
@@ -124,7 +125,7 @@ export class Outgoing<Message> {
   };
 }
 
-/** A sender that does not wait learns of the break in another way: a promise it drops must not end the process. */
+/** Prevents an unhandled rejection. A sender that ignores the promise learns of the failure in another way. */
 function observed(promise: Promise<void>): Promise<void> {
   promise.catch(() => undefined);
   return promise;
@@ -133,14 +134,14 @@ function observed(promise: Promise<void>): Promise<void> {
 type Sender = Pick<ResponseSender<unknown>, 'endStalled'>;
 
 /**
- * What some calls have encoded and their connections have not yet taken. Each call may have a fair part of the whole.
- * The calls of a caller on one connection are among all of that caller, and these among those of the server.
+ * A budget for responses that are encoded but not yet written to a connection. Each call gets a fair share. Budgets
+ * nest: a caller's connection within that caller's total, and that within the server's.
  */
 export class UnsentResponses {
   private readonly limitBytes: number;
   private readonly outer: UnsentResponses | undefined;
   private readonly capacity: Allowance;
-  /** Calls that have something unsent: that of which something was taken last comes last. */
+  /** Calls with unsent responses and when they last made progress, least recent first. */
   private readonly senders = new Map<Sender, number>();
 
   constructor(limitBytes: number, outer?: UnsentResponses) {
@@ -158,28 +159,28 @@ export class UnsentResponses {
     return this.senders.size;
   }
 
-  /** What one call may have unsent before it waits. */
+  /** The unsent bytes at which a call must wait. */
   get bytesPerCall(): number {
     const outer = this.outer?.bytesPerCall ?? LIMITS.unsentBytesPerStream;
     return Math.min(outer, this.limitBytes / Math.max(1, this.senders.size));
   }
 
-  /** Undefined where something may be sent at once, else a promise of that. */
+  /** Returns undefined if a response may be sent now, or a promise that resolves when it may. */
   whenOpen(signal: () => AbortSignal): Promise<void> | undefined {
-    // A reader asks again after it has waited. If it then queued behind the others, none would ever go on.
+    // A reader checks again after waiting. If it then queued behind the others, none would ever make progress.
     const waiting = this.capacity.isUsedUp ? this.capacity.take(0, signal()) : undefined;
     if (waiting === undefined) return this.outer?.whenOpen(signal);
     return this.endStalledDuring(waiting).then(() => this.outer?.whenOpen(signal));
   }
 
-  /** A call has so much more that its connection has not taken, or less. */
+  /** Adjusts a call's unsent bytes by `bytes`, which may be negative. */
   changed(sender: Sender, bytes: number): void {
     if (bytes > 0) this.capacity.takeMore(bytes);
     else this.capacity.give(-bytes);
     this.outer?.changed(sender, bytes);
   }
 
-  /** A call has something unsent; its connection took something just now, or had nothing to take. */
+  /** Records that a call with unsent responses has just made progress, or has just queued its first one. */
   moved(sender: Sender): void {
     this.senders.delete(sender);
     this.senders.set(sender, performance.now());
@@ -191,10 +192,7 @@ export class UnsentResponses {
     this.outer?.emptied(sender);
   }
 
-  /**
-   * As long as `waiting` is pending, calls of which nothing is taken any more are ended: else a few could keep out all
-   * others for ever.
-   */
+  /** Ends stalled calls while `waiting` is pending. Otherwise a few of them could block all others forever. */
   private async endStalledDuring(waiting: Promise<void>): Promise<void> {
     const timer = setInterval(() => this.endStalled(), LIMITS.unsentStallMs / 5);
     try {
@@ -216,16 +214,15 @@ interface ResponseSenderOptions<Message> {
   readonly sink: MessageSink;
   readonly encode: (message: Message) => Uint8Array;
   readonly unsent: UnsentResponses;
-  /** Aborted when the caller goes away. */
+  /** Aborted when the caller disconnects. */
   readonly signal: () => AbortSignal;
-  /** Ends the call with what was handed over and not taken. */
+  /** Resets the call, discarding its unsent responses. */
   readonly reset: () => void;
 }
 
 /**
- * Sends the responses of one call under flow control. grpc-js and Node.js queue without bound what they are given, and
- * the first of them counts messages where bytes matter: so each response is encoded here, and none is handed over while
- * too much of what was has not been taken.
+ * Sends the responses of one call with backpressure by bytes. grpc-js and Node.js queue without limit, and grpc-js
+ * counts only messages. Responses are therefore encoded here, and held back while too many bytes are unsent.
  */
 export class ResponseSender<Message> {
   private readonly options: ResponseSenderOptions<Message>;
@@ -240,19 +237,19 @@ export class ResponseSender<Message> {
     this.outgoing = new Outgoing(options.sink, () => this.bytes < this.unsent.bytesPerCall);
   }
 
-  /** Undefined where a response would leave at once, else a promise of that: until then it would wait in memory. */
+  /** Returns undefined if a response can be sent now, or a promise. One produced earlier would only occupy memory. */
   whenOpen(): Promise<void> | undefined {
     return this.unsent.whenOpen(this.options.signal);
   }
 
-  /** Undefined where the next response may follow at once, else a promise of that. Rejects once the call is broken. */
+  /** Returns undefined if the next response may be sent now, or a promise to await. Rejects if the call is broken. */
   send(message: Message): Promise<void> | undefined {
     const waiting = this.whenOpen();
     if (waiting === undefined) return this.write(message);
     return observed(waiting.then(() => this.write(message)));
   }
 
-  /** From now on nothing can be sent; a sender that waits hears why. */
+  /** Fails blocked and future sends with `error`. */
   break(error: Error): void {
     this.outgoing.break(error);
     this.release();
@@ -266,7 +263,7 @@ export class ResponseSender<Message> {
     this.break(new FlotillaError('TOO_MANY_REQUESTS', why));
   }
 
-  /** The connection will take no more of it: it is gone, or the call is over. */
+  /** Returns the unsent bytes to the budget, once the connection has closed or the call has ended. */
   release(): void {
     if (this.isReleased) return;
     this.isReleased = true;

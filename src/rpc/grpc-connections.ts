@@ -34,8 +34,8 @@ export class GrpcConnections {
   }
 
   /**
-   * Counts a call until the result is called. A client above its share gets TOO_MANY_REQUESTS. Peers and probes are
-   * never refused; above their shares they only lose the protection from eviction.
+   * Counts a call until the returned function is called. A client above its share gets TOO_MANY_REQUESTS. Peers and
+   * probes are never rejected. Above their shares, they only lose the protection from eviction.
    */
   admit(connection: PortConnection, kind: CallKind | 'forwarded', caller: Caller): () => void {
     // A forwarded read or producer has a separate connection, and their number depends on clients.

@@ -17,87 +17,87 @@ import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
 import { callerGone, refuseStream, resetStream, withCode } from './status.js';
 
-/** What precedes each message: whether it is compressed, and its length. */
+/** The gRPC message prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;
 
-/** What Node keeps of each piece of a message, beside its bytes. */
+/** Node's memory overhead for each chunk of a message. */
 const PIECE_OVERHEAD_BYTES = 256;
 
-/** Stands for every message where grpc-js passes it on: an empty one. */
+/** The empty message that grpc-js receives in place of each real one. */
 const PLACEHOLDER = Buffer.alloc(PREFIX_BYTES);
 const EMPTY = Buffer.alloc(0);
 
-/** A message that has arrived whole; or an empty one in its place, with the reason why it is refused. */
+/** A fully received message, or an empty one with the reason why it was rejected. */
 export interface InboundMessage {
   readonly bytes: Buffer;
   readonly compression: Compression | undefined;
   readonly refusal: FlotillaError | undefined;
-  /** What it takes of the budget until it is released. */
+  /** The bytes charged to the budget until the message is released. */
   readonly heldBytes: number;
 }
 
-/** What is known of a method before any byte of its request. */
+/** The properties of a method that are needed before its request is read. */
 export interface InboundMethod {
-  /** Whether the caller may send more than one message, and may get more than one. */
+  /** Whether the request and the response are streams. */
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   /**
-   * Its handler is not ours, and takes messages as grpc-js hands them over: it knows nothing of refused and compressed
-   * ones.
+   * Whether a library handles the method. Its handler gets messages directly from grpc-js, so they must be plain:
+   * neither compressed nor rejected.
    */
   readonly standard: boolean;
-  /** Whom it lets in where there is security: nodes alone, callers that say who they are, or everybody. */
+  /** Who may call the method on a secured node: only nodes, authenticated callers, or anyone. */
   readonly admits: 'nodes' | 'callers' | 'everybody';
 }
 
 export interface InboundStreamOptions extends InboundMethod {
   readonly stream: ServerHttp2Stream;
   readonly caller: Caller;
-  /** What the caller has shown of itself. */
+  /** The credentials that the caller presented. */
   readonly credentials: Credentials;
   readonly compression: Compression | undefined;
-  /** What the connection may hold for this caller. */
+  /** The connection's memory budgets for this caller. */
   readonly budgets: Budgets;
-  /** The call's messages and its end take turns with those of other connections. */
+  /** Schedules the call's messages and its end fairly with those of other connections. */
   readonly pace: CallPace;
   readonly connection: object;
-  /** Monotonic: the caller began the stream later than this. */
+  /** A monotonic lower bound on when the caller started the stream. */
   readonly sentAfterMs: number;
-  /** The answer names it, where there is one. */
+  /** Added to the response headers, if set. */
   readonly clusterId: string | undefined;
 }
 
 /**
- * Stands between HTTP/2 and grpc-js, which would collect messages of any number of streams, inflate as many as have
- * come at once, and keep up to sixteen for a handler that is busy. Here each message is collected within a budget of
- * bytes, and nothing is inflated. grpc-js sees none of the bytes: it passes on an empty message for each that is whole,
- * the next one when enough of those before have been taken, and the handler's side takes the message here when it is
- * handed that.
+ * Sits between HTTP/2 and grpc-js to limit memory use. On its own, grpc-js would buffer messages for any number of
+ * streams, decompress them all at once, and queue up to 16 for a busy handler. This class buffers each message within a
+ * byte budget and leaves it compressed. grpc-js gets only an empty placeholder for each complete message, once enough
+ * earlier ones have been consumed. When the handler's side receives a placeholder, it fetches the real message with
+ * `take`.
  *
- * An empty message takes the place of one that is refused, with the reason, behind those that came before it: their
- * outcomes are not lost.
+ * A rejected message is replaced by an empty one that carries the error. It is queued after the earlier messages, so
+ * that their outcomes are not lost.
  */
 export class InboundStream extends EventEmitter implements Evictable, GrpcServerStream {
   readonly sentAfterMs: number;
   readonly caller: Caller;
   credentials: Credentials;
-  /** What the connection has not yet taken for this caller. */
+  /** The connection's budget for unsent responses to this caller. */
   readonly unsent: UnsentResponses;
-  /** What the connection may hold of this caller's requests. */
+  /** The connection's budget for this caller's requests. */
   readonly budget: ByteBudget;
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
-  /** Messages that have arrived and were not taken; grpc-js knows of the first `given`. */
+  /** Received messages that are not yet consumed. grpc-js has placeholders for the first `given`. */
   private readonly messages: InboundMessage[] = [];
   private given = 0;
   private givenBytes = 0;
   private wanted = false;
   private giving = false;
   private listed = false;
-  /** `ended`: the caller sends nothing more, or nothing more is looked at. `told`: grpc-js knows. */
+  /** `ended`: the caller has finished, or further input is ignored. `told`: grpc-js has been notified of the end. */
   private state: 'open' | 'ended' | 'told' | 'closed' = 'open';
 
-  // The message that is arriving: its prefix, and when that is whole the rest.
+  // The partly received message: first its prefix, then its body.
   private readonly prefix = Buffer.alloc(PREFIX_BYTES);
   private prefixBytes = 0;
   private missingBytes = 0;
@@ -118,11 +118,11 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.stream.on('wantTrailers', () => this.emit('wantTrailers'));
     this.stream.on('error', (error) => this.emit('error', error));
     this.stream.once('close', () => this.onClose());
-    // A listener of data sets a stream going; grpc-js says when it wants to begin.
+    // A `data` listener starts the flow, but grpc-js decides when to start.
     this.stream.pause();
   }
 
-  // What grpc-js uses of an HTTP/2 stream
+  // The HTTP/2 stream interface that grpc-js uses
 
   get session(): ServerHttp2Session | undefined {
     return this.stream.session as ServerHttp2Session | undefined;
@@ -155,7 +155,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.stream.respond(withCode(named), options);
   }
 
-  /** The writes of a broken connection all end at once, and grpc-js ends each call on hearing of that. */
+  /** All writes of a broken connection complete at once, and each ends a call in grpc-js, so they are paced. */
   write(chunk: Buffer, written: (error?: Error | null) => void): boolean {
     const { pace, connection } = this.options;
     return this.stream.write(chunk, (error) => {
@@ -168,7 +168,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.stream.end();
   }
 
-  /** Ends the call at once, with what was handed over for its caller and not taken. */
+  /** Resets the stream immediately, discarding unsent responses. */
   close(code: number): void {
     resetStream(this.stream, code);
   }
@@ -177,13 +177,13 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.stream.sendTrailers(withCode(headers));
   }
 
-  /** Undefined where the next message may be taken at once, else a promise of that. Consensus waits for no client. */
+  /** Returns undefined if the next message may be handled now, or a promise. Peer calls never wait behind clients. */
   turn(): Promise<void> | undefined {
     const { admits, pace, connection } = this.options;
     return admits === 'nodes' ? undefined : pace.turnOf(connection);
   }
 
-  /** The message for which grpc-js hands over an empty one now: it does so in their order. The caller releases it. */
+  /** Returns the message for the placeholder that grpc-js has just delivered. The caller must `release` it. */
   take(): InboundMessage {
     const message = this.messages.shift();
     if (message === undefined) return CALLER_GONE;
@@ -193,7 +193,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     return message;
   }
 
-  /** The caller calls this once the message's bytes are no longer needed. */
+  /** Must be called once the message's bytes are no longer needed. */
   release({ heldBytes }: InboundMessage): void {
     if (heldBytes > 0) this.budget.give(heldBytes);
   }
@@ -207,8 +207,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   /**
-   * Ends a call that lasts once its caller would not be let in any more: behind the answers to what it has sent, if it
-   * sends more than one message.
+   * Ends a streaming call if its credentials are no longer valid. A duplex call first gets the responses to the
+   * requests that it has already sent.
    */
   reauthenticate(authenticate: (credentials: Credentials) => unknown): void {
     const { requestStream, responseStream } = this.options;
@@ -217,7 +217,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       authenticate(this.credentials);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // A caller reads this code as UNAVAILABLE, asks again, and hears why it is refused.
+      // Clients see this as UNAVAILABLE, so they retry and then get the authentication error.
       if (!requestStream) this.close(constants.NGHTTP2_REFUSED_STREAM);
       else if (this.state === 'open') this.refuse(error.code, error.message);
     }
@@ -225,7 +225,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   private onData(chunk: Buffer): void {
     let at = 0;
-    // What follows behind a request that is answered already is passed over.
+    // Input after a rejected or finished request is ignored.
     while (at < chunk.byteLength && this.state === 'open') {
       if (this.prefixBytes < PREFIX_BYTES) {
         this.prefix[this.prefixBytes++] = chunk[at++] ?? 0;
@@ -262,13 +262,13 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       this.listed = true;
       this.budget.list(this);
     }
-    // The stream that has to let go may be this one.
+    // The evicted stream may be this one.
     if (!this.budget.take(bytes) && this.state === 'open') this.evict();
   }
 
   private arrived(): void {
     this.messages.push({
-      // Copied, one piece, too: it is a view of what its connection has read at once, which may be far more.
+      // Copy even a single chunk, because it is a view that could retain a much larger socket read.
       bytes: Buffer.concat(this.pieces),
       compression: this.prefix[0] === 1 ? this.options.compression : undefined,
       refusal: undefined,
@@ -294,11 +294,11 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     }
   }
 
-  /** Gives grpc-js what it wants and may have, and lets more come where that is all. */
+  /** Delivers as many messages as grpc-js wants and the limit allows, and resumes the stream if none are left. */
   private flow(): void {
     if (this.giving) return;
     this.giving = true;
-    // One message is handed over only when the request is whole: until then it can be given up.
+    // A single request is delivered only after the request stream ends, so that it can be evicted until then.
     while (this.wanted && this.mayGive()) {
       const message = this.messages[this.given];
       if (message === undefined) break;
@@ -317,7 +317,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       this.state = 'told';
       this.emit('end');
     }
-    // What one read brings may wait here: holding the stream back for each message costs more than the message.
+    // Messages from one read may queue here, because pausing for each one costs more than the message itself.
     if (this.state !== 'open' || !this.options.requestStream || allGiven) this.stream.resume();
     else this.stream.pause();
   }
@@ -345,12 +345,9 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     return this.given === 0 || this.givenBytes < LIMITS.handedOverBytes;
   }
 
-  /**
-   * The handler's side gets the reason of the refusal instead of the message that is arriving; what follows is not
-   * looked at.
-   */
+  /** Replaces the incoming message with an error for the handler's side, and ignores all further input. */
   private refuse(code: ErrorCode, why: string): void {
-    // The one message of a call is refused as a whole; on a stream those before it count.
+    // A single request is rejected entirely. On a request stream, the earlier messages are still delivered.
     if (this.options.requestStream) this.dropArriving();
     else this.dropAll();
     this.messages.push(refused(new FlotillaError(code, why)));
@@ -378,19 +375,19 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     this.budget.unlist(this);
   }
 
-  /** Code that is still handed something of this call hears that the caller is gone. */
+  /** After this, `take` returns `CALLER_GONE` for any placeholders that grpc-js still delivers. */
   private onClose(): void {
     this.dropAll();
     this.state = 'closed';
     const { pace, connection, responseStream } = this.options;
     const tell = (): boolean => this.emit('close');
-    // Calls that last end by the thousand, with their connection.
+    // A closed connection can end thousands of streaming calls at once.
     if (responseStream) pace.enqueue(connection, tell);
     else pace.run(connection, tell);
   }
 }
 
-/** What is taken of a call that is over. */
+/** The message that `take` returns after the call has ended. */
 export const CALLER_GONE: InboundMessage = refused(callerGone());
 
 function refused(refusal: FlotillaError): InboundMessage {

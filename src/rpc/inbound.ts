@@ -40,18 +40,18 @@ import { RENEWS_HEADER } from './token-source.js';
 const COMPRESSION_HEADER = 'grpc-encoding';
 
 /**
- * Carries the number of a call's inbound stream through grpc-js, which hands on nothing but metadata. What a caller
- * writes there is overwritten.
+ * Passes the id of a call's inbound stream through grpc-js, which exposes only metadata. A value sent by the caller is
+ * overwritten.
  */
 const STREAM_HEADER = 'flotilla-inbound-stream';
 
-/** A connection is pinged at most this often to bring its time up to date. */
+/** The minimum interval between the pings that refresh a connection's `sentAfterMs`. */
 const PING_MS = 100;
 
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 /** Calls that use another share of the connections than the rest of their service. */
 const SPECIAL_SHARES: ReadonlyMap<string, 'probe' | 'forwarded'> = new Map([
-  // Nodes ask each other for it, and operators need it most when a node is full.
+  // Nodes request it from each other, and operators need it most when a node is at its limit.
   ['/flotilla.v1.ClusterService/GetStatus', 'probe'],
   [`/${proto.PeerServiceDefinition.fullName}/Relay`, 'forwarded'],
 ]);
@@ -61,14 +61,13 @@ interface Connection {
   readonly budgets: ConnectionBudgets;
   readonly hasClusterKey: boolean;
   /**
-   * The caller has sent later than this what arrives now. That may have been on its way for long: it waited in a
-   * network that was cut, or this process was paused. But it was sent after the connection began, because a caller
-   * waits for the server's settings; and after the last ping was sent that the caller has answered, because a
-   * connection keeps its order.
+   * A lower bound on when the data arriving now was sent. A partition or a pause of this process can delay data for a
+   * long time. However, it was sent after the connection opened, because a caller waits for the server's settings. It
+   * was also sent after the last acknowledged ping, because a connection preserves order.
    */
   sentAfterMs: number;
   isPinged: boolean;
-  /** `onConnected` has heard of it. */
+  /** Whether `onConnected` has been called. */
   isTold: boolean;
 }
 
@@ -83,21 +82,18 @@ export interface Nesting {
 }
 
 interface InboundOptions extends ConnectionBudgetOptions {
-  /** The cluster that the node belongs to, once there is one. */
+  /** Returns the node's cluster id, once it has one. */
   readonly clusterId?: (() => string | undefined) | undefined;
-  /** Default: everybody may call. */
+  /** Default: no authentication. */
   readonly security?: Pick<ServerSecurity, 'authenticate'> | undefined;
   /** See `RpcServerOptions`. */
   readonly metered?: ((caller: Caller) => Caller) | undefined;
-  /** Hears of calls that are refused at the door. */
+  /** Notified of calls that are rejected before they reach a handler. */
   readonly onAnswered?: OnAnswered | undefined;
   readonly onConnected?: OnConnected | undefined;
 }
 
-/**
- * All inbound traffic goes through here, within a byte budget: see docs/reference/limits.md,
- * "Limits".
- */
+/** Authenticates all inbound calls and applies their call and memory limits. See docs/reference/limits.md. */
 export class Inbound {
   readonly sockets: GrpcConnections;
   private readonly methods = new Map<string, InboundMethod>();
@@ -105,7 +101,7 @@ export class Inbound {
   private readonly budgets = new CallerBudgets();
   private readonly connections = new WeakMap<ServerHttp2Session, Connection>();
   private readonly pace = new CallPace();
-  /** Separate limits, so that calls of clients never close a peer's connection or refuse a health check. */
+  /** Separate limits, so that client calls never close a peer's connection or cause a health check to be rejected. */
   private readonly calls: Readonly<Record<CallKind, CallLimit<ServerHttp2Session>>> = {
     client: new CallLimit(LIMITS.calls),
     peer: new CallLimit(LIMITS.calls),
@@ -139,43 +135,41 @@ export class Inbound {
     this.methods.set(path, method);
   }
 
-  /**
-   * Takes the place of the listener that grpc-js has put on its HTTP/2 server, and calls it with streams of our own.
-   */
+  /** Replaces the grpc-js stream listener on `server`, and passes it an {@link InboundStream} for each call. */
   standBefore(server: Http2Server): void {
     const handle = takeStreamListener(server);
     server.on('stream', (stream, headers) => {
-      // Until its turn nobody else listens.
+      // There is no other error listener while the stream is queued.
       stream.on('error', () => undefined);
       const session = stream.session as ServerHttp2Session | undefined;
-      // Told of a moment later, when its connection may be gone.
+      // The event is emitted asynchronously, so the connection may already be closed.
       if (session === undefined || !this.mayBegin(stream, session, String(headers[':path']))) return;
       this.pace.run(session, () => {
-        // Its caller may have given it up before its turn.
+        // The caller may have cancelled it while it was queued.
         if (!stream.destroyed) this.onStream(stream, session, headers, handle);
       });
     });
     server.on('session', (session) => this.onSession(session));
   }
 
-  /** Ends the calls that last of those who would not be let in any more. */
+  /** Ends the streaming calls whose credentials are no longer valid. */
   reauthenticate(): void {
     for (const stream of this.streams.values()) this.reauthenticateCall(stream);
   }
 
-  /** Everything that comes on this call was sent after this time, of `performance.now()`. */
+  /** Returns a `performance.now()` time before which nothing on this call was sent. */
   sentAfterMs(metadata: Metadata): number {
     const stream = this.streamOf(metadata);
     if (stream?.session !== undefined) this.ping(stream.session);
     return stream?.sentAfterMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** The stream of a call, as its metadata name it; undefined where it has been closed. */
+  /** Looks up a call's stream by its metadata. Returns undefined if the stream has closed. */
   streamOf(metadata: Metadata): InboundStream | undefined {
     return this.streams.get(String(metadata.get(STREAM_HEADER)[0]));
   }
 
-  /** What the connection of a call has not yet taken, of all calls of its caller. */
+  /** Returns the budget for unsent responses that the call shares with its caller's other calls on the connection. */
   unsentOf(metadata: Metadata): UnsentResponses {
     return this.streamOf(metadata)?.unsent ?? this.budgets.node.unsent;
   }
@@ -227,7 +221,7 @@ export class Inbound {
     const calls = this.calls[this.kindOf(path, session)];
     stream.once('close', () => calls.end(session));
     if (calls.begin(session)) return true;
-    // Not while the connection still takes in what began it.
+    // Defer the reset until the connection has finished processing the frames that opened the stream.
     setImmediate(() => resetStream(stream, constants.NGHTTP2_REFUSED_STREAM));
     return false;
   }
@@ -296,7 +290,7 @@ export class Inbound {
       this.expiries.forget(inbound);
       clearTimeout(late);
     });
-    // grpc-js takes messages as they are, and those that are compressed are inflated where there is a bound.
+    // Hide the compression from grpc-js, because messages are decompressed elsewhere with a size limit.
     delete headers[COMPRESSION_HEADER];
     headers[STREAM_HEADER] = id;
     handle(inbound, headers);
@@ -313,7 +307,7 @@ export class Inbound {
     stream.reauthenticate((credentials) => this.security.authenticate(credentials));
   }
 
-  /** Throws UNAUTHENTICATED, and PERMISSION_DENIED where the method is for nodes and a client calls it. */
+  /** Throws UNAUTHENTICATED, or PERMISSION_DENIED if a client calls a method that is restricted to nodes. */
   private callerOf(credentials: Credentials, { admits }: InboundMethod, address: string): Caller {
     const { authorization, hasClusterKey } = credentials;
     const isProtected = this.security !== UNPROTECTED;
@@ -323,7 +317,7 @@ export class Inbound {
     throw new FlotillaError('PERMISSION_DENIED', 'this method is restricted to nodes that have the cluster key');
   }
 
-  /** So that later calls on a connection that stands for long have a recent time, too. */
+  /** Refreshes `sentAfterMs`, so that it stays recent on a long-lived connection. */
   private ping(session: ServerHttp2Session): void {
     const connection = this.connections.get(session);
     const nowMs = performance.now();
@@ -336,7 +330,7 @@ export class Inbound {
   }
 }
 
-/** Without an `encoding`, it is the method that is unsupported. */
+/** Rejects an unsupported encoding, or an unknown method if `encoding` is undefined. */
 function refuseUnsupported(stream: ServerHttp2Stream, path: string, encoding: string | undefined): void {
   const error =
     encoding === undefined

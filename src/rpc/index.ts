@@ -1,3 +1,5 @@
+/** gRPC connections with flow control, memory limits and error mapping. The server is exported from `server.ts`. */
+
 export { Allowance } from './allowance.js';
 export { CallPace } from './call-pace.js';
 export {

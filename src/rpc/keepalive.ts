@@ -3,12 +3,12 @@ import { LIMITS } from '../base/index.js';
 
 const ALLOWED_SILENCE_MS = new WeakMap<Http2Session, number>();
 
-/** Gives a connection this much more time to answer each ping. */
+/** Gives a connection this much more time to respond to each ping. */
 export function allowSilence(session: Http2Session, ms: number): void {
   ALLOWED_SILENCE_MS.set(session, Math.max(ms, ALLOWED_SILENCE_MS.get(session) ?? 0));
 }
 
-/** Pings a connection and closes it if it does not answer. In grpc-js, all connections share one timeout. */
+/** Pings a connection and closes it if it does not respond. In grpc-js, all connections share one timeout. */
 export function keepAlive(session: Http2Session): void {
   let timer: NodeJS.Timeout | undefined;
   const after = (ms: number, action: () => void): void => {

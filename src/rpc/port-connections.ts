@@ -33,7 +33,7 @@ export class ConnectionShare implements BudgetUse {
     return caller.account === undefined ? this.limit : Math.ceil((3 * this.limit) / 4);
   }
 
-  /** Protects a connection from eviction until the result is called. Returns undefined if the share is full. */
+  /** Protects a connection from eviction until the returned function is called. Undefined if the share is full. */
   claim(connection: PortConnection): (() => void) | undefined {
     const calls = this.calls.get(connection) ?? 0;
     if (calls === 0 && this.used >= this.limit) return undefined;

@@ -19,43 +19,43 @@ import type { OnAnswered } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
 import { callerGone, metadataOf, publicError, statusFromError, textOf } from './status.js';
 
-/** What a handler knows of the call it answers. */
+/** The context of a call, as passed to its handler. */
 export interface CallContext {
-  /** A text value that the caller sent along. */
+  /** Returns a text value from the request metadata. */
   metadata(key: string): string | undefined;
-  /** Aborted when the caller went away, cancelled, or its deadline passed; not by a regular end. */
+  /** Aborted if the caller disconnects or cancels, or its deadline passes. A normal end does not abort it. */
   readonly signal: AbortSignal;
-  /** Who calls, as the door has found out. */
+  /** The authenticated caller. */
   readonly caller: Caller;
   /** IP:PORT of the caller. */
   readonly peer: string;
   /** The initial HTTP/2 flow-control window that the caller announced. */
   readonly windowBytes?: number | undefined;
-  /** Everything that comes on this call was sent after this time, of `performance.now()`. */
+  /** A `performance.now()` time before which nothing on this call was sent. */
   readonly sentAfterMs: number;
-  /** Sends the headers before the first message, which they come with otherwise: the caller sees that it was let in. */
+  /** Sends the headers now instead of with the first message, so that the caller sees that it was accepted. */
   sendHeaders(headers?: Readonly<Record<string, string>>): void;
-  /** Keeps the connection open even if the caller answers no pings for this long. */
+  /** Keeps the connection open even if the caller responds to no pings for this long. */
   allowSilence?(ms: number): void;
 }
 
 export interface ServerStream<Response> {
   /**
-   * Undefined where the next message may follow at once, else a promise of that, kept when the caller's flow control
-   * lets it through. Rejects with CANCELLED when the caller is gone.
+   * Returns undefined if the next message may be sent now, or a promise that resolves when flow control allows it.
+   * Rejects with CANCELLED if the caller has disconnected.
    */
   send(message: Response): Promise<void> | undefined;
 }
 
 export interface ResponseStream<Response> extends ServerStream<Response> {
-  /** Undefined where a message would leave at once, else a promise of that: an earlier one waits in memory. */
+  /** Returns undefined if a message can be sent now, or a promise. One produced earlier would only occupy memory. */
   whenOpen(): Promise<void> | undefined;
 }
 
 export interface DuplexStream<Request, Response> extends ServerStream<Response> {
   /**
-   * Calls `onMessage` for each request in turn, waiting for the promise that it may return. Resolves when the caller
-   * has sent its last; rejects with CANCELLED, with INVALID_ARGUMENT for bytes that are no message, or with what
+   * Calls `onMessage` for each request in order, awaiting the promise that it may return. Resolves after the caller's
+   * last request. Rejects with CANCELLED, with INVALID_ARGUMENT for a malformed message, or with the error that
    * `onMessage` threw.
    */
   receive(onMessage: OnMessage<Request>): Promise<void>;
@@ -71,7 +71,7 @@ export interface NestedCalls<Response> extends Nesting {
   failed(method: string, request: unknown, error: unknown): FlotillaError;
 }
 
-/** What all kinds of calls of grpc-js have. */
+/** The members common to all grpc-js call types. */
 type SurfaceCall = EventEmitter &
   Pick<ServerUnaryCall<unknown, unknown>, 'cancelled' | 'metadata' | 'getPath' | 'getPeer' | 'sendMetadata'>;
 
@@ -102,19 +102,19 @@ export type Handlers<Service extends RpcService> = {
   >;
 };
 
-/** Hears of every failure that is none of our errors; `method` is its path. */
+/** Notified of every failure that is not a FlotillaError. `method` is the method's path. */
 export type OnInternalError = (error: unknown, method: string) => void;
 
 class Call implements CallContext {
   readonly caller: Caller;
-  /** The request, where the call has one, once it is known. */
+  /** The decoded request, for methods that take a single one. */
   request: unknown;
   private readonly surface: SurfaceCall;
   private readonly inbound: Inbound;
   private readonly support: CallSupport;
   private readonly listeners: ((error: Error) => void)[] = [];
   private controller: AbortController | undefined;
-  /** `gone`: the caller is no longer there. `ended`: answered. */
+  /** `gone`: the caller has disconnected or cancelled. `ended`: the handler has finished. */
   private state: 'open' | 'gone' | 'ended' = 'open';
 
   constructor(surface: SurfaceCall, support: CallSupport) {
@@ -123,7 +123,7 @@ class Call implements CallContext {
     this.inbound = inbound;
     this.support = support;
     this.caller = inbound.streamOf(surface.metadata)?.caller ?? NOBODY;
-    // grpc-js also emits this after a regular end.
+    // grpc-js also emits this after a normal end.
     surface.once('cancelled', () => this.leave());
     if (surface.cancelled) this.leave();
   }
@@ -141,7 +141,7 @@ class Call implements CallContext {
   }
 
   get signal(): AbortSignal {
-    // Made only where a handler asks for it: most calls end before anyone would.
+    // Created lazily, because most calls never use it.
     if (this.controller === undefined) {
       this.controller = new AbortController();
       if (this.state === 'gone') this.controller.abort(callerGone());
@@ -167,21 +167,21 @@ class Call implements CallContext {
     else this.listeners.push(listener);
   }
 
-  /** Runs a handler to its end. False where the caller has gone. */
+  /** Marks the call as ended. Returns false if the caller has already disconnected. */
   end(): boolean {
     if (this.state !== 'open') return false;
     this.state = 'ended';
     return true;
   }
 
-  /** The status that `error` is answered with. */
+  /** Logs `error` and returns the status to respond with. */
   failure(error: unknown): StatusObject {
     if (!(error instanceof FlotillaError)) this.support.onInternalError(error, this.surface.getPath());
     this.tell(error instanceof FlotillaError ? error.code : 'INTERNAL');
     return statusFromError(error);
   }
 
-  /** Tells the log of who did what. */
+  /** Reports the call's outcome to the audit log. */
   tell(code: ErrorCode | 'OK'): void {
     this.support.onAnswered?.(this.surface.getPath(), this, code, this.request);
   }
@@ -194,7 +194,7 @@ class Call implements CallContext {
   }
 }
 
-/** What the calls of one method share. */
+/** The state shared by all calls of one method. */
 export interface CallSupport {
   readonly inbound: Inbound;
   readonly decoder: RequestDecoder;
@@ -202,7 +202,7 @@ export interface CallSupport {
   readonly decoders: ReadonlyMap<string, RequestDecoder>;
   readonly onInternalError: OnInternalError;
   readonly onAnswered: OnAnswered | undefined;
-  /** For a method that streams its responses and takes one request. */
+  /** Encodes a response of a server-streaming method. */
   readonly encode: (response: unknown) => Uint8Array;
 }
 
@@ -210,7 +210,7 @@ export type AnyHandler = UnaryHandler<unknown, unknown> &
   ServerStreamHandler<unknown, unknown> &
   DuplexHandler<unknown, unknown>;
 
-/** Answers the calls of a method. {@link Handlers} has checked that the handler suits the method's kind. */
+/** Wraps a handler for grpc-js. The {@link Handlers} type guarantees that it matches the method's kind. */
 export function answerWith(handler: unknown, method: RpcMethod, support: CallSupport): UntypedHandleCall {
   const { name, requestStream, responseStream } = method;
   assert(typeof handler === 'function', `${name} has no handler`);
@@ -236,7 +236,7 @@ function unaryCall(handler: AnyHandler, support: CallSupport): handleUnaryCall<B
   };
 }
 
-/** The request's bytes count as held until the handler has ended: what is made of them may consist of views. */
+/** Charges the request's bytes until the handler finishes, because the decoded request may hold views of them. */
 async function withRequest<Result>(
   call: Call,
   { metadata }: { readonly metadata: Metadata },
@@ -269,11 +269,11 @@ function budgetedResponses(call: Call, surface: SurfaceCall & Writable, support:
     unsent: support.inbound.unsentOf(surface.metadata),
     sink: surface,
     signal: () => call.signal,
-    // A caller reads this code as RESOURCE_EXHAUSTED; grpc-js has no way to end a call whose answer can't leave.
+    // Clients see this as RESOURCE_EXHAUSTED. grpc-js itself cannot end a call whose responses are blocked.
     reset: () => support.inbound.streamOf(surface.metadata)?.close(constants.NGHTTP2_ENHANCE_YOUR_CALM),
   });
   call.onGone((error) => responses.break(error));
-  // Emitted after every end: a call that was answered may still have something that its connection has not taken.
+  // Emitted however the call ends. Even a completed call may still have unsent responses.
   surface.once('cancelled', () => responses.release());
   return responses;
 }
@@ -312,8 +312,8 @@ function duplexCall(handler: AnyHandler, support: CallSupport): handleBidiStream
 }
 
 /**
- * One message of a stream: what is made of it at once keeps the caller's pace, and nothing overtakes one that takes
- * longer.
+ * Decodes and handles one stream message. If decoding is asynchronous, the returned promise holds back later messages,
+ * which preserves their order.
  */
 function receiveOne(
   stream: InboundStream | undefined,
@@ -331,7 +331,7 @@ function receiveOne(
   return onMessage(request);
 }
 
-/** Runs a streaming handler; its end is the stream's, its failure the stream's status. */
+/** Runs a streaming handler, then ends the stream normally or with the handler's error. */
 async function settle(
   call: Call,
   surface: SurfaceCall & { end(): unknown },
@@ -342,9 +342,9 @@ async function settle(
     await handler();
   } catch (error) {
     const status = call.failure(error);
-    // grpc-js drops what it has not yet written when it is given a failure: answers to what came before.
+    // On an error, grpc-js drops unwritten messages, which would lose the responses to earlier requests.
     await outgoing.flushed();
-    // Our own news that the caller is gone comes back through handlers that pass it on.
+    // Handlers may rethrow the CANCELLED error of a disconnected caller. No status is sent in that case.
     if (call.end()) surface.emit('error', status);
     return;
   }

@@ -8,12 +8,12 @@ import {
 } from 'node:tls';
 import { type Identity, NODE_NAME } from './channel-security.js';
 
-/** For TLS 1.2: forward secrecy and authenticated encryption, as RFC 9325, section 4.2, asks. TLS 1.3 has no others. */
+/** TLS 1.2 ciphers with forward secrecy and AEAD, per RFC 9325, section 4.2. All TLS 1.3 ciphers have both. */
 const CIPHERS = 'ECDHE+AESGCM:ECDHE+CHACHA20';
 
 /**
- * What the ports of a node show when a connection begins. Whoever asks for {@link NODE_NAME}, as nodes and our clients
- * do, gets the certificate of the cluster's authority; others get the operator's own one, where there is one.
+ * The certificates that a node's ports present. Callers that request {@link NODE_NAME} through SNI, as nodes and
+ * Flotilla clients do, get the one signed by the cluster CA. Others get the operator's certificate, if any.
  */
 export class ServerCertificates {
   private readonly authorities: readonly string[];
@@ -21,18 +21,18 @@ export class ServerCertificates {
   private ofNode: SecureContext;
   private forOthers: SecureContextOptions;
 
-  /** `authorities`: PEM; of them the certificates are that nodes show. */
+  /** `authorities` are the CA certificates that sign node certificates, as PEM. */
   constructor(authorities: readonly string[], ofNode: Identity, forOthers = ofNode) {
     this.authorities = authorities;
     this.ofNode = createSecureContext(this.contextOf(ofNode));
     this.forOthers = this.contextOf(forOthers);
   }
 
-  /** What a server begins with. */
+  /** The TLS options for a new server. */
   get options(): TlsOptions {
     return {
       ...this.forOthers,
-      // Without a context of its own a name gets the server's.
+      // Any other name gets the server's default context.
       SNICallback: (name, done) => done(null, name === NODE_NAME ? this.ofNode : undefined),
     };
   }
@@ -42,13 +42,13 @@ export class ServerCertificates {
     return Date.parse(new X509Certificate(String(this.forOthers.cert)).validTo);
   }
 
-  /** The server shows the newest certificates from now on. */
+  /** Keeps `server` updated when the certificates are replaced. */
   follow(server: SecureServer): void {
     this.servers.add(server);
     server.once('close', () => this.servers.delete(server));
   }
 
-  /** For connections that begin from now on; those that stand stay. */
+  /** Replaces the certificates for new connections. Established ones are not affected. */
   replace(ofNode: Identity, forOthers = ofNode): void {
     this.ofNode = createSecureContext(this.contextOf(ofNode));
     this.forOthers = this.contextOf(forOthers);

@@ -4,17 +4,17 @@ import { createServer as createSecureServer, type Server as SecureServer, type T
 import { type Caller, type ErrorCode, LIMITS, unrestricted } from '../base/index.js';
 import type { ServerCertificates } from './server-certificates.js';
 
-/** What a caller shows of itself. */
+/** The credentials that a caller presents. */
 export interface Credentials {
-  /** The header of that name. */
+  /** The value of the `authorization` header. */
   readonly authorization: string | undefined;
-  /** Its certificate is of the cluster's authority: it is a node, or has the cluster's key. */
+  /** Whether the cluster CA signed the caller's certificate, which means that it is a node or has the cluster key. */
   readonly hasClusterKey: boolean;
 }
 
 /**
- * Hears how each call ended. `method` is its path; `peer` is the caller's IP:PORT; a call that takes several requests
- * tells none.
+ * Notified of each call's outcome. `method` is the method's path, and `peer` is the caller's IP:PORT. `request` is
+ * absent for calls with a request stream.
  */
 export type OnAnswered = (
   method: string,
@@ -23,26 +23,26 @@ export type OnAnswered = (
   request?: unknown,
 ) => void;
 
-/** Hears of each connection that has made its first call; returns what hears of its end. */
+/** Notified of each connection's first call. Returns a function to call when the connection closes. */
 export type OnConnected = (caller: Caller) => () => void;
 
-/** How a server is protected. */
+/** A server's TLS certificates and authentication. */
 export interface ServerSecurity {
   readonly certificates: ServerCertificates;
   /** Throws UNAUTHENTICATED. */
   authenticate(credentials: Credentials): Caller;
 }
 
-/** Callers do not say who they are: the node is bound to loopback, or its operator said that it does not matter. */
+/** The caller on a node without authentication, which listens on loopback or was configured to be insecure. */
 const ANYBODY = unrestricted('anybody');
 
 export const UNPROTECTED = { authenticate: () => ANYBODY } satisfies Pick<ServerSecurity, 'authenticate'>;
 
-/** Runs something once the credential of a caller has expired, if it does, unless that is cancelled. */
+/** Calls `run` when the caller's credential expires, if ever. Returns a function to cancel. */
 export function whenExpired({ expiresMs }: Pick<Caller, 'expiresMs'>, run: () => void): () => void {
   if (expiresMs === undefined) return () => undefined;
   let timer: NodeJS.Timeout;
-  // The clock may be set meanwhile, and a timer of more than 24 days would run at once.
+  // Wait in steps, because the clock may be adjusted and a timer longer than 24 days would fire immediately.
   const wait = (): void => {
     const waitMs = Math.min(expiresMs - Date.now(), LIMITS.expiryCheckMs);
     timer = setTimeout(() => (Date.now() < expiresMs ? wait() : run()), waitMs);
@@ -51,7 +51,7 @@ export function whenExpired({ expiresMs }: Pick<Caller, 'expiresMs'>, run: () =>
   return () => clearTimeout(timer);
 }
 
-/** Hands each connection on once it stands. */
+/** Creates a TCP or TLS server that passes each established connection to `onConnection`. */
 export function listenerOf(security: ServerSecurity | undefined, onConnection: (socket: Socket) => void): NetServer {
   if (security === undefined) return createServer({ noDelay: true }, onConnection);
   const { certificates } = security;
@@ -61,23 +61,20 @@ export function listenerOf(security: ServerSecurity | undefined, onConnection: (
       ...certificates.options,
       ALPNProtocols: ['h2'],
       handshakeTimeout: LIMITS.tlsHandshakeMs,
-      // Nodes have a certificate, clients need none.
+      // Nodes present a certificate, but clients do not need one.
       requestCert: true,
       rejectUnauthorized: false,
     },
     onConnection,
   );
-  // Whoever it is speaks no TLS, or is gone: that is no news of this node.
+  // The caller does not use TLS or has disconnected, which is not worth logging.
   server.on('tlsClientError', (_, socket) => socket.destroy());
   certificates.follow(server);
   limitHandshakes(server);
   return server;
 }
 
-/**
- * Bounds the connections that have not agreed on keys yet, which anybody can open: where one more comes, the oldest of
- * them goes.
- */
+/** Limits pending TLS handshakes, which anyone can start. Above the limit, the oldest one is closed. */
 export function limitHandshakes(server: SecureServer): void {
   const underWay = new Map<string, Socket>();
   const peerOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
@@ -94,7 +91,7 @@ export function limitHandshakes(server: SecureServer): void {
   server.on('secureConnection', (socket) => underWay.delete(peerOf(socket)));
 }
 
-/** Node.js calls a resumed session authorized also where its caller has never shown a certificate. */
+/** Also checks for a certificate, because Node.js marks a resumed session as authorized even without one. */
 export function hasClusterKey({ socket }: ServerHttp2Session): boolean {
   const secure = socket as Partial<TLSSocket>;
   return secure.authorized === true && secure.getPeerX509Certificate?.() !== undefined;

@@ -60,25 +60,22 @@ export {
 };
 
 export interface RpcServerOptions extends ConnectionBudgetOptions {
-  /** The cluster that the node belongs to, once there is one: a call that is meant for another is refused. */
+  /** Returns the node's cluster id, once it has one. Calls meant for another cluster are rejected. */
   readonly clusterId?: () => string | undefined;
-  /** Absent: connections are plain, and every caller may do everything. */
+  /** If absent, connections are plaintext and every caller has all permissions. */
   readonly security?: ServerSecurity | undefined;
-  /** Makes a caller into that of one call, which counts against its rate limits. */
+  /** Returns the caller with a meter that charges one call against its rate limits. */
   readonly metered?: (caller: Caller) => Caller;
-  /** Decodes the requests that may take long. */
+  /** Decodes requests that are too large for the event loop. */
   readonly largeRequests?: LargeRequests;
-  /**
-   * Hears of every failure of a handler that is none of our errors. A broken invariant (AssertionFailure) is among
-   * them: end the process.
-   */
+  /** Notified of every handler failure that is not a FlotillaError. It must end the process on an AssertionFailure. */
   readonly onInternalError: OnInternalError;
   readonly onAnswered?: OnAnswered;
-  /** Of clients; nodes are not told of. */
+  /** Called for client connections only, not for peers. */
   readonly onConnected?: OnConnected | undefined;
 }
 
-/** A gRPC server: services of ours, reflection and the standard health service on one port. */
+/** A gRPC server for Flotilla's services, reflection and the standard health service on one port. */
 export class RpcServer {
   /** The same services for callers in this process. It works without {@link listen}. */
   readonly local: LocalServer;
@@ -102,10 +99,10 @@ export class RpcServer {
   }
 
   /**
-   * Adds a service. A handler's FlotillaError becomes its status, with the trailers `flotilla-code` and
-   * `flotilla-leader`; anything else it throws becomes INTERNAL without details, and is told to `onInternalError`.
-   * Where there is security, `forNodes` lets in only who has the cluster's key, and `open` names the methods that take
-   * also who does not say who it is: NOBODY.
+   * Adds a service. A FlotillaError from a handler becomes the call's status, with the trailers `flotilla-code` and
+   * `flotilla-leader`. Any other error becomes INTERNAL without details and is passed to `onInternalError`. On a
+   * secured node, `forNodes` requires the cluster key, and `open` lists the methods that also accept unauthenticated
+   * callers.
    */
   add<Service extends RpcService>(
     service: Service,
@@ -137,8 +134,8 @@ export class RpcServer {
   }
 
   /**
-   * Starts to listen; `port` 0 lets the system choose. Returns the port. Throws INVALID_ARGUMENT with what to do where
-   * that fails.
+   * Starts listening and returns the port. Port 0 lets the system choose. On failure, throws INVALID_ARGUMENT with a
+   * suggested fix.
    */
   async listen(host: string, port: number): Promise<number> {
     assert(this.listener === undefined, 'the server is already listening');
@@ -156,22 +153,22 @@ export class RpcServer {
     return this.inbound.sockets.shares;
   }
 
-  /** Called when credentials were revoked: ends the lasting calls of those who had no others. */
+  /** Ends the streaming calls whose credentials are no longer valid. Call it after revoking credentials. */
   reauthenticate(): void {
     this.inbound.reauthenticate();
   }
 
-  /** What the standard health service answers, for the whole server and each service. */
+  /** Sets the status that the standard health service reports for the server and each service. */
   setServing(serving: boolean): void {
     for (const service of ['', ...this.services]) this.health.setStatus(service, serving ? 'SERVING' : 'NOT_SERVING');
   }
 
-  /** Tells every caller to go elsewhere, waits up to `graceMs` for calls to end, then cuts off what is left. */
+  /** Sends GOAWAY to all callers, waits up to `graceMs` for calls to end, then closes the remaining connections. */
   async close(graceMs: number): Promise<void> {
     this.setServing(false);
     this.local.close();
     this.listener?.stop();
-    // When it calls back says nothing: from Node.js 24 on it is at once, with calls under way.
+    // The callback is unreliable: since Node.js 24, it fires immediately even with calls in flight.
     this.server.tryShutdown(() => undefined);
     await this.listener?.connectionsEnded(graceMs);
     this.server.forceShutdown();
@@ -179,7 +176,7 @@ export class RpcServer {
   }
 }
 
-/** The services that are not ours, and whether the caller may send more than one message. */
+/** The methods that libraries implement, and whether each takes a request stream. */
 const STANDARD_METHODS: readonly (readonly [path: string, requestStream: boolean])[] = [
   ['/grpc.health.v1.Health/Check', false],
   ['/grpc.health.v1.Health/Watch', false],
@@ -188,8 +185,8 @@ const STANDARD_METHODS: readonly (readonly [path: string, requestStream: boolean
 ];
 
 /**
- * What buf made of the proto folder. The files themselves would not do: what protobufjs makes of them when they are
- * loaded misnames the entries of maps, and strict readers, such as buf and everything in Go, refuse the whole file.
+ * The descriptor set that buf compiles from the proto directory. Loading the .proto files with protobufjs instead would
+ * misname map entries, and strict readers such as buf and Go tools would reject the whole file.
  */
 const DESCRIPTOR_SET = join('proto', 'flotilla.binpb');
 
@@ -203,15 +200,15 @@ function protocol(): NonNullable<typeof compiled> {
   return compiled;
 }
 
-/** Lets tools such as grpcurl and buf ask the server for its own contract. */
+/** Enables server reflection for tools such as grpcurl and buf. */
 function addReflection(server: Server, descriptorSet: Uint8Array): void {
   const fileDescriptorProtos = filesOfDescriptorSet(descriptorSet);
-  // The service looks at nothing but the files; the rest makes it a definition as its types want one.
+  // The service reads only the file descriptors. The other fields satisfy its types.
   const contract = { format: 'Protocol Buffer 3 EnumDescriptorProto', type: {}, fileDescriptorProtos } as const;
   new ReflectionService({ flotilla: contract }).addToServer(server);
 }
 
-/** Listening sockets on every address of a host name, and the connections that came in by them. */
+/** The listening sockets on all addresses of a host name, and their accepted connections. */
 class Listener {
   private readonly servers: NetServer[] = [];
   private readonly sockets = new Set<Socket>();
@@ -231,8 +228,8 @@ class Listener {
   }
 
   /**
-   * Binds, and returns the port (chosen by the system where `port` is 0). `localhost` may stand for ::1 and 127.0.0.1:
-   * a caller that dials either must get in.
+   * Binds every address of `host`, since `localhost` may resolve to both ::1 and 127.0.0.1. Returns the port, which the
+   * system chooses if `port` is 0.
    */
   async listen(host: string, port: number): Promise<number> {
     const addresses = await lookup(host, { all: true }).catch((error: unknown) => {
@@ -257,16 +254,16 @@ class Listener {
     return bound;
   }
 
-  /** No further connections; those that stand stay. */
+  /** Stops accepting connections. Established ones stay open. */
   stop(): void {
     const ended = this.servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)));
     this.ended = Promise.all([this.ended, ...ended]);
   }
 
-  /** After {@link stop}: resolves when no connection is left, or after `timeoutMs`. */
+  /** Resolves when all connections have closed, or after `timeoutMs`. Call it after {@link stop}. */
   async connectionsEnded(timeoutMs: number): Promise<void> {
     const over = new AbortController();
-    // A connection that is left may keep the process from ending no more than this does.
+    // This timer must keep the process alive, because the remaining connections may not.
     const late = setTimeout(timeoutMs, undefined, { signal: over.signal }).catch(() => undefined);
     await Promise.race([this.ended, late]);
     over.abort();

@@ -16,13 +16,13 @@ import type { InboundMessage } from './inbound-stream.js';
 type WireReader = Parameters<Parameters<typeof decodeMessage>[0]['decode']>[0];
 type WireWriter = Parameters<Parameters<typeof encodeMessage>[0]['encode']>[1];
 
-/** A generated message type, seen without knowing its message. */
+/** A generated message codec, with its message type erased. */
 interface WireType {
   encode(message: never, writer: WireWriter): WireWriter;
   decode(input: WireReader): unknown;
 }
 
-/** What the generated code says of one method. */
+/** The generated definition of one method. */
 export interface RpcMethod {
   readonly name: string;
   readonly requestType: WireType;
@@ -44,7 +44,7 @@ export type ResponseOf<Service extends RpcService, Name extends keyof Service['m
   Service['methods'][Name]['responseType']['decode']
 >;
 
-/** The names of a service's methods that are of one kind. */
+/** The names of a service's methods that have the given streaming kind. */
 export type MethodNames<Service extends RpcService, RequestStream extends boolean, ResponseStream extends boolean> = {
   [Name in keyof Service['methods']]: Service['methods'][Name] extends {
     readonly requestStream: RequestStream;
@@ -59,17 +59,14 @@ export function methodPath(service: RpcService, method: RpcMethod): string {
   return `/${service.fullName}/${method.name}`;
 }
 
-/**
- * The bytes of a message of which the method's types, checked where handlers and calls are written, say that it belongs
- * to it.
- */
+/** Encodes a message without checking its type, which is already checked at each handler and call site. */
 export function serialise(type: WireType, message: unknown): Buffer {
   return encodeMessage(type, message as never);
 }
 
 /**
- * A generated definition as grpc-js takes it. `onFailedEncoding` hears of a response that could not be encoded: grpc-js
- * itself drops the reason.
+ * Converts a generated definition for grpc-js. `onFailedEncoding` is notified if a response cannot be encoded, because
+ * grpc-js discards the error.
  */
 export function toServiceDefinition(
   service: RpcService,
@@ -83,10 +80,10 @@ export function toServiceDefinition(
       requestStream: method.requestStream,
       responseStream: method.responseStream,
       requestSerialize: (message: unknown) => serialise(method.requestType, message),
-      // An empty one: the handler's side takes the message itself from the call's stream, see inbound-stream.ts.
+      // Only a placeholder. The handler's side gets the real message from the call's stream (inbound-stream.ts).
       requestDeserialize: (bytes: Buffer) => bytes,
       responseSerialize: (message: unknown) => {
-        // The responses of a server stream come encoded: see flow-control.ts.
+        // Server-streaming responses are already encoded (flow-control.ts).
         if (Buffer.isBuffer(message)) return message;
         try {
           return serialise(method.responseType, message);
@@ -109,15 +106,15 @@ export interface LargeRequest {
 }
 
 /**
- * Decodes what would take too long, or too much memory, beside everything else, and says what stands for a request of
- * which a value is refused.
+ * Decodes requests that would take too much time or memory on the event loop, and supplies substitutes for invalid
+ * ones.
  */
 export interface LargeRequests {
-  /** Whether this is for requests of the method. */
+  /** Whether it handles requests of this method. */
   takes(path: string): boolean;
-  /** The request, decoded elsewhere. Takes over its bytes. */
+  /** Decodes a request off the event loop. Takes ownership of its bytes. */
   decode(request: LargeRequest): Promise<unknown>;
-  /** What the handler is told in place of one message of a stream; undefined: the whole stream is refused. */
+  /** Returns what the handler receives in place of an invalid stream message, or undefined to fail the whole stream. */
   refused(path: string, bytes: Uint8Array, error: FlotillaError): unknown;
 }
 
@@ -127,7 +124,7 @@ function expandsTooFar(request: unknown): boolean {
   return packed !== undefined && plainLengthOf(packed.body) > LIMITS.inlineBodyBytes;
 }
 
-/** Makes requests of one method from their bytes, in bounded time and memory; see docs/reference/limits.md. */
+/** Decodes the requests of one method in bounded time and memory. See docs/reference/limits.md. */
 export class RequestDecoder {
   private readonly path: string;
   private readonly method: RpcMethod;
@@ -141,7 +138,7 @@ export class RequestDecoder {
     this.large = large?.takes(path) === true ? large : undefined;
   }
 
-  /** Throws, or rejects with, INVALID_ARGUMENT or MESSAGE_TOO_LARGE; or throws why the message was refused before. */
+  /** Throws or rejects with INVALID_ARGUMENT or MESSAGE_TOO_LARGE. For a rejected message, throws its error. */
   decode({ refusal, bytes, compression }: Omit<InboundMessage, 'heldBytes'>): unknown {
     if (refusal !== undefined) throw refusal;
     const plain = compression === undefined ? bytes : this.inflated(bytes, compression);

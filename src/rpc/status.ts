@@ -3,14 +3,14 @@ import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js
 import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.js';
 import { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './grpc-internals/index.js';
 
-/** Trailers of a failed call: our stable code, and HOST:PORT of the leader where it is known. */
+/** Trailers of a failed call: the stable error code, and the leader's HOST:PORT if known. */
 const CODE_TRAILER = 'flotilla-code';
 const LEADER_TRAILER = 'flotilla-leader';
 const NO_EFFECT_TRAILER = 'flotilla-no-effect';
-/** Milliseconds before the next attempt; gRPC's own name: clients with a retry policy of theirs obey it. */
+/** The retry delay in milliseconds. This is a standard gRPC trailer, which clients with a retry policy obey. */
 const RETRY_TRAILER = 'grpc-retry-pushback-ms';
 
-/** Characters of a message that travel; beyond them the trailers would burst the receiver's limit. */
+/** Longer error messages are truncated, so that the trailers stay within the receiver's size limit. */
 const MESSAGE_LENGTH_MAX = 1024;
 
 export function callerGone(): FlotillaError {
@@ -27,7 +27,7 @@ export function isUnknownMethod({ cause }: FlotillaError): boolean {
   return Reflect.get(new Object(cause), 'code') === GrpcStatus.UNIMPLEMENTED;
 }
 
-/** The status that a failed handler answers with. */
+/** Converts a handler's error to a gRPC status. */
 export function statusFromError(error: unknown): StatusObject {
   const { code, message, leader, retryAfterMs, hadNoEffect } = publicError(error);
   const metadata = metadataOf({ [CODE_TRAILER]: code });
@@ -38,19 +38,19 @@ export function statusFromError(error: unknown): StatusObject {
 }
 
 /**
- * Ends a stream at once, and what waits to leave by it. After `close` alone Node.js lets a stream go when the
- * connection takes nothing and then breaks, without a word to nghttp2: that sends empty frames for it for ever, in one
- * turn of the event loop that takes all memory.
+ * Resets a stream immediately and discards its pending output. `close` alone is not enough: if the connection stalls
+ * and then breaks, Node.js releases the stream without notifying nghttp2, which then generates empty frames in an
+ * endless loop until memory runs out.
  */
 export function resetStream(stream: ServerHttp2Stream, code: number): void {
   stream.close(code);
   stream.destroy();
 }
 
-/** Ends a stream of which grpc-js knows nothing, or should hear no more. `headers` win over what the error says. */
+/** Fails a stream directly, bypassing grpc-js. `headers` override those derived from the error. */
 export function refuseStream(stream: ServerHttp2Stream, error: unknown, headers: OutgoingHttpHeaders = {}): void {
   stream.on('error', () => undefined);
-  // The rest of the request is passed over.
+  // Discard the rest of the request.
   stream.resume();
   if (stream.headersSent || stream.destroyed) {
     resetStream(stream, constants.NGHTTP2_ENHANCE_YOUR_CALM);
@@ -66,10 +66,7 @@ export function refuseStream(stream: ServerHttp2Stream, error: unknown, headers:
   stream.respond({ ...answer, ...metadata.toHttp2Headers(), ...headers }, { endStream: true });
 }
 
-/**
- * Adds our code to the trailers of a call that grpc-js itself has failed: a caller that compares codes finds one in
- * every refusal.
- */
+/** Adds a Flotilla error code to the trailers of a call that grpc-js itself failed, so that every failure has one. */
 export function withCode(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
   const status = headers[STATUS_HEADER];
   if (status === undefined || Number(status) === GrpcStatus.OK || headers[CODE_TRAILER] !== undefined) return headers;
@@ -79,8 +76,8 @@ export function withCode(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {
 const STATUS_HEADER = 'grpc-status';
 
 /**
- * What a status means that comes without our code: from grpc-js on either side, or from what lies between. An outcome
- * that is not certain is never called a failure.
+ * Error codes for statuses without a Flotilla code, which come from grpc-js on either side or from a proxy. An
+ * uncertain outcome must never map to a definite failure.
  */
 const CODES: Readonly<Record<number, ErrorCode>> = {
   [GrpcStatus.CANCELLED]: 'CANCELLED',
@@ -93,7 +90,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   [GrpcStatus.RESOURCE_EXHAUSTED]: 'MESSAGE_TOO_LARGE',
 };
 
-/** grpc-js percent-encodes messages with encodeURI, which throws on half a surrogate pair. */
+/** Truncates a message and replaces lone surrogates, on which the `encodeURI` call in grpc-js would throw. */
 function transportable(message: string): string {
   const cut = message.length > MESSAGE_LENGTH_MAX ? `${message.slice(0, MESSAGE_LENGTH_MAX)}…` : message;
   return cut.replace(/\p{Surrogate}/gu, '\uFFFD');
@@ -110,8 +107,8 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 /**
- * The error that a failed call means. Our code in the trailers wins. Without it the status is the transport's: then
- * UNREACHABLE says that nothing was sent, and OUTCOME_UNKNOWN that something may have been.
+ * Converts a failed call's status to an error, using the Flotilla code in its trailers if there is one. Otherwise it is
+ * a transport failure: UNREACHABLE means that nothing was sent, and OUTCOME_UNKNOWN that something may have been.
  */
 export function errorFromStatus(failed: StatusObject, { address }: { readonly address: string }): FlotillaError {
   const { details, metadata } = failed;

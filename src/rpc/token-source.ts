@@ -25,7 +25,7 @@ class RenewableError extends FlotillaError {
   }
 }
 
-/** Caches the token of a client, and calls the application's function, once at a time, when it needs another. */
+/** Caches a client's token, and calls the application's function when it needs a new one, never concurrently. */
 export class TokenSource {
   private readonly supply: () => string | Promise<string>;
   private readonly timeoutMs: number;

@@ -3,27 +3,26 @@ import { isIP } from 'node:net';
 import { type ChannelOptions, experimental, Metadata, status as Status } from '@grpc/grpc-js';
 import { LIMITS, messageOf } from '../../base/index.js';
 
-/** Scheme of the targets that get their addresses from a {@link Dialling}. */
+/** The URI scheme of targets that are resolved through a {@link Dialling}. */
 const SCHEME = 'flotilla';
 
-/** Options of this prefix stay with the channel: its connections do not see them. */
+/** Options with this prefix apply to the channel and are not passed to its subchannels. */
 const OPTION = `${experimental.SUBCHANNEL_ARGS_EXCLUDE_KEY_PREFIX}.dialling`;
 
 /**
- * All that one channel dials. grpc-js does not let go of a closed channel for certain: a watcher of its state, an
- * address that is just being handed over, or a back-off that is running makes it dial again, for ever; a socket waits
- * for a peer that does not answer. So addresses come from here, and with them the sockets: what is given up here is
- * never dialled again.
+ * Controls all sockets of one channel. grpc-js does not reliably release a closed channel: a state watcher, a pending
+ * resolution or a running backoff can make it reconnect forever, and a socket can hang on an unresponsive peer. This
+ * class supplies the channel's addresses, which lets it stop reconnects and destroy sockets.
  */
 export class Dialling {
   /**
-   * One for each of the last sockets, the newest last. A signal keeps its socket for ever, also a closed one, and a
-   * channel dials twice a second while its peer is away; but only the newest few can be open.
+   * One controller per recent socket, newest last. The list is capped because a signal retains its socket even after it
+   * closes, and a channel dials twice per second while its peer is down. Only the newest few can be open.
    */
   private readonly sockets: AbortController[] = [];
   private ended = false;
 
-  /** Options and target of the channel to `address`, which is HOST:PORT. */
+  /** Returns the target and options for a channel to `address`, which is HOST:PORT. */
   channelTo(address: string): { readonly target: string; readonly options: ChannelOptions } {
     experimental.registerResolver(SCHEME, AddressResolver);
     return { target: `${SCHEME}:${address}`, options: { [OPTION]: this } };
@@ -33,24 +32,24 @@ export class Dialling {
     return this.ended;
   }
 
-  /** From now on nothing is dialled; connections that stand go on. */
+  /** Prevents new connections. Established ones stay open. */
   stop(): void {
     this.ended = true;
   }
 
-  /** Closes every socket that was ever dialled, however far it has come. */
+  /** Destroys every socket, including those that are still connecting. */
   destroySockets(): void {
     this.stop();
     for (const socket of this.sockets.splice(0)) socket.abort();
   }
 
-  /** An address as `net.connect` takes it: it belongs to no connection any more once this is stopped. */
+  /** Returns an address for `net.connect`. Connecting to it fails after `stop`. */
   addressOf(host: string, port: number): experimental.SubchannelAddress {
     const signalOfNext = (): AbortSignal => this.signalOfNextSocket();
     return {
       host,
       port,
-      // Node reads it when it makes the socket, and destroys the socket with it.
+      // Node reads this when it creates the socket, and destroys the socket on abort.
       get signal(): AbortSignal {
         return signalOfNext();
       },
@@ -66,12 +65,11 @@ export class Dialling {
   }
 }
 
-/** What a channel is told: the addresses of its host, or why there are none. */
+/** The addresses of a host, or the error from resolving it. */
 type Resolution = Parameters<experimental.ResolverListener>[0];
 
 /**
- * Tells a channel the addresses of its host: at once where it is an IP address, else whenever it asks, though not too
- * often.
+ * Resolves a channel's host. An IP address is reported once. A name is looked up on each request, with a rate limit.
  */
 class AddressResolver implements experimental.Resolver {
   private readonly dialling: Dialling;
@@ -80,7 +78,7 @@ class AddressResolver implements experimental.Resolver {
   private readonly listener: experimental.ResolverListener;
   private timer: NodeJS.Timeout | undefined;
   private lookedUpMs = Number.NEGATIVE_INFINITY;
-  /** The result of a lookup under way is dropped once this has changed. */
+  /** Incremented to discard the result of a lookup in progress. */
   private round = 0;
   private busy = false;
 
@@ -101,7 +99,7 @@ class AddressResolver implements experimental.Resolver {
     this.busy = true;
     const { round } = this;
     if (isIP(this.host) !== 0) {
-      // Never tells it again, for it does not change: `busy` stays.
+      // An IP address never changes, so `busy` stays set and it is reported only once.
       setImmediate(() => this.tell(round, this.resolvedTo([this.host])));
       return;
     }

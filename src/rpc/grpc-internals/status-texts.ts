@@ -17,15 +17,15 @@ export function isEncodingFailure({ details }: StatusObject): boolean {
   return details.startsWith('Request message serialization failure');
 }
 
-/** How grpc-js says that a call had no connection to go by. */
+/** The grpc-js messages for a call that never had a connection. */
 const NEVER_SENT = new RegExp(
   '^(No connection established|Name resolution failed|Resolved|Channel has been shut down|' +
     'Channel closed before call started)',
 );
 
 /**
- * Whether anything of a failed call can have left this process. grpc-js tells it only by its words; what it does not
- * say clearly counts as sent.
+ * Whether any part of a failed call may have left this process. grpc-js reveals this only in its message, so any
+ * unrecognized message counts as sent.
  */
 export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
   if (code === GrpcStatus.UNAVAILABLE) return !NEVER_SENT.test(details);
@@ -34,7 +34,7 @@ export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
   return true;
 }
 
-/** What helps of the reason that there is no connection: the end of "… Last error: Error: connect ECONNREFUSED …". */
+/** Extracts the useful part of a connection error: the end of "… Last error: Error: connect ECONNREFUSED …". */
 export function whyUnconnected(details: string): string {
   const reason = plainWords(details)
     .replace(/^.*Last error: (Error: )?/s, '')
@@ -52,13 +52,13 @@ const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^Protocol error/, "does not speak gRPC (this may be a node's HTTP port)"],
   [/wrong version number/, 'does not use TLS (the cluster may have no key)'],
   [/certificate/, 'has a certificate that the given CA did not sign (get the right one with "flotilla cluster ca")'],
-  // All that shows of a node that speaks TLS alone.
+  // The only symptom of a plaintext connection to a node that requires TLS.
   [/^Failed to connect$/, 'closed the connection (the cluster may require TLS; specify its CA certificate)'],
 ];
 
 /**
- * grpc-js ends some of its sentences with a note on name resolution, which is empty for an address, and tells of a
- * deadline what it was busy with.
+ * Removes noise from a grpc-js message: the resolution note, which is empty for an IP address, and the internal state
+ * that follows a deadline error.
  */
 export function plainWords(details: string): string {
   return details
