@@ -6,7 +6,7 @@ export interface TermStart {
   readonly index: LogIndex;
 }
 
-/** Where a log ends. */
+/** The index and term of a log's last entry. */
 export interface LastEntry {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
@@ -18,16 +18,15 @@ export function isBehind(one: LastEntry, other: LastEntry): boolean {
 }
 
 /**
- * All that consensus knows of the log: where it begins and ends, and the first
- * index of each term. That is enough for the log matching check, for elections
- * and for back-tracking by whole terms, and it stays small however long the log.
+ * The consensus core's view of the log: its start, its end and the first index of each term. That is enough for the log
+ * matching check, elections and backtracking by whole terms, and it stays small as the log grows.
  */
 export class LogShape {
-  /** Ascending in index and in term. The first one is the entry before the log. */
+  /** Sorted by index and term. The first element is the entry just before the start of the log. */
   private starts: TermStart[];
   private last: LogIndex;
 
-  /** `begin` is the entry before the first one (index 0 and term 0 in a whole log). */
+  /** `begin` is the entry before the first one, which has index 0 and term 0 in an uncompacted log. */
   constructor(begin: { index: LogIndex; term: Term }, starts: readonly TermStart[], lastIndex: LogIndex) {
     this.starts = [{ index: begin.index, term: begin.term }, ...starts];
     this.last = lastIndex;
@@ -50,19 +49,19 @@ export class LogShape {
     return this.lastStart.term;
   }
 
-  /** Undefined outside the log. */
+  /** Returns undefined if `index` is outside the log. */
   termAt(index: LogIndex): Term | undefined {
     if (index < this.beginIndex || index > this.last) return undefined;
-    // Nearly always asked of the last terms.
+    // Search from the end, because nearly all lookups are for recent terms.
     return this.starts.findLast((start) => start.index <= index)?.term;
   }
 
-  /** Whether an entry with this index and term stands here (or is the one that the log begins after). */
+  /** Whether the log has an entry with this index and term, including the entry just before its start. */
   matches(index: LogIndex, termOfEntry: Term): boolean {
     return this.termAt(index) === termOfEntry;
   }
 
-  /** Whether a log that ends with this entry holds at least as much (dissertation, section 3.6.1). */
+  /** Whether a log that ends with this entry is at least as up to date as this one (dissertation, section 3.6.1). */
   isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
     return !isBehind({ lastIndex, lastTerm }, this);
   }
@@ -74,14 +73,14 @@ export class LogShape {
     this.last = index;
   }
 
-  /** Forgets every entry above `index`. */
+  /** Removes all entries after `index`. */
   truncateAfter(index: LogIndex): void {
     assert(index >= this.beginIndex && index <= this.last, `can't truncate after ${index}`);
     while (this.starts.length > 1 && this.lastStart.index > index) this.starts.pop();
     this.last = index;
   }
 
-  /** Forgets every entry up to `index`, which is the one that the log begins after from now on. */
+  /** Removes all entries up to and including `index`, so that the log starts after it. */
   cutThrough(index: LogIndex): void {
     const termOfEntry = this.termAt(index);
     assert(termOfEntry !== undefined, `the log can't begin after ${index}, which is outside it`);
@@ -89,16 +88,15 @@ export class LogShape {
     this.starts = [{ index, term: termOfEntry }, ...kept];
   }
 
-  /** Forgets everything: the log is empty and begins after this entry. */
+  /** Resets to an empty log that starts after the given entry. */
   replaceWith(begin: TermStart): void {
     this.starts = [begin];
     this.last = begin.index;
   }
 
   /**
-   * The highest index at or below `limit` whose term is at most `termLimit`:
-   * above it this log can't match one that has `termLimit` there. Skips a whole
-   * term in one step (dissertation, section 3.5, "one RPC for each term").
+   * Returns the highest index up to `limit` whose term is at most `termLimit`. Later entries cannot match a log that
+   * has `termLimit` at `limit`. This skips a whole term per step (dissertation, section 3.5, "one RPC for each term").
    */
   lastIndexAtMost(limit: LogIndex, termLimit: Term): LogIndex {
     const at = this.starts.findLastIndex((start) => start.index <= limit && start.term <= termLimit);
@@ -106,7 +104,7 @@ export class LogShape {
     return logIndex(Math.max(Math.min(limit, end), this.beginIndex));
   }
 
-  /** Term at `index`, 0 where that is outside the log. */
+  /** Returns the term at `index`, or 0 if it is outside the log. */
   termOrZero(index: LogIndex): Term {
     return this.termAt(index) ?? term(0);
   }

@@ -1,30 +1,30 @@
 import type { ActorId, LogIndex, Term } from '../base/index.js';
 import type { Configuration } from './configuration.js';
 
-/** How little a server's disk still takes, as its driver reports it. */
+/** How full a server's disk is, as reported by its driver. */
 export type DiskPressure = 'ok' | 'low' | 'full';
 
-/** What consensus needs to know of a log entry; its body stays outside. */
+/** The metadata of a log entry. The consensus core never sees its body. */
 export interface EntryInfo {
   readonly index: LogIndex;
   readonly term: Term;
   /** Size of the whole record, for the replication window. */
   readonly bytes: number;
-  /** Set where the entry holds events: a server whose disk is full does not accept it (disk-pressure.ts). */
+  /** Set if the entry contains events. A server with a full disk rejects it (disk-pressure.ts). */
   readonly holdsEvents?: true;
-  /** Set where the entry is a configuration. */
+  /** Set if this is a configuration entry. */
   readonly configuration?: Configuration;
 }
 
-/** Asks for a vote (RequestVote, dissertation section 3.4), or whether one would be given (pre-vote, section 9.6). */
+/** RequestVote (dissertation, section 3.4), or a pre-vote request (section 9.6). */
 export interface VoteRequest {
   readonly type: 'vote-request';
-  /** The candidate's term; in a pre-vote, the term that it would campaign in. */
+  /** The candidate's term. In a pre-vote, the term that it would campaign in. */
   readonly term: Term;
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
   readonly preVote: boolean;
-  /** The leader itself asked for this election (section 3.10): the recent-leader rule does not hold. */
+  /** Set if the leader requested this election (section 3.10), so voters skip the check for a recent leader. */
   readonly leadershipTransfer: boolean;
 }
 
@@ -35,7 +35,7 @@ export interface VoteResponse {
   readonly preVote: boolean;
 }
 
-/** AppendEntries (section 3.5). The records themselves travel beside the message. */
+/** AppendEntries (section 3.5). The record bodies are sent alongside the message. */
 export interface Append {
   readonly type: 'append';
   readonly term: Term;
@@ -50,41 +50,41 @@ export interface AppendResult {
   readonly term: Term;
   readonly accepted: boolean;
   /**
-   * Accepted: the last index that is durable here and matches the leader's log. Refused: the previousIndex that did not
+   * If accepted, the last durable index that matches the leader's log. If rejected, the `previousIndex` that did not
    * match.
    */
   readonly index: LogIndex;
-  /** Refused: the last index, not above the refused one, at which this log may still match. */
+  /** If rejected, the highest index up to the rejected one at which the follower's log may still match. */
   readonly hintIndex: LogIndex;
-  /** Refused: the term of this log at `hintIndex`. */
+  /** If rejected, the follower's term at `hintIndex`. */
   readonly hintTerm: Term;
 }
 
 export interface Heartbeat {
   readonly type: 'heartbeat';
   readonly term: Term;
-  /** Not above what the receiver is known to hold. */
+  /** Never above the receiver's match index. */
   readonly commitIndex: LogIndex;
-  /** Rounds count up within a leader's term; an answer to round n proves that the sender led when it began. */
+  /** Increases within a term. A response to a round shows that the sender was still the leader when the round began. */
   readonly round: number;
-  /** Nothing is left to do: the receiver is asked to quiesce (quiescence.ts). */
+  /** Asks the receiver to quiesce, because the Raft group is idle (quiescence.ts). */
   readonly quiesce: boolean;
-  /** The next round may come only after an election time-out (sparse-heartbeats.ts). Absent: no. */
+  /** Set if the next round may take a whole election timeout (sparse-heartbeats.ts). Default: false. */
   readonly sparse?: boolean;
 }
 
 export interface HeartbeatResult {
   readonly type: 'heartbeat-result';
   readonly term: Term;
-  /** 0: answers no round; the sender wishes to hear the leader, knows a later term, or leads no more. */
+  /** The round being acknowledged, or 0 if the sender wants a heartbeat, has a later term, or has stepped down. */
   readonly round: number;
-  /** The sender has quiesced, as it was asked to. */
+  /** Whether the sender has quiesced as requested. */
   readonly quiesced: boolean;
-  /** The sender's disk; absent: `ok`, or, in an answer to no round, not said. */
+  /** The sender's disk pressure. Absent means `ok`, or unspecified if `round` is 0. */
   readonly diskPressure?: DiskPressure;
 }
 
-/** Campaign at once (leadership transfer, section 3.10). */
+/** Tells the receiver to campaign immediately (leadership transfer, section 3.10). */
 export interface TimeoutNow {
   readonly type: 'timeout-now';
   readonly term: Term;
@@ -101,38 +101,38 @@ export interface ReadIndexResponse {
   readonly type: 'read-index-response';
   readonly term: Term;
   readonly requestId: number;
-  /** 0: could not be confirmed; ask again. */
+  /** 0 if the read could not be confirmed and should be retried. */
   readonly index: LogIndex;
 }
 
 /**
- * A piece of a snapshot (InstallSnapshot, section 5.2): what stands before the
- * first entry that the leader still has. The entries after it follow as appends.
+ * A chunk of a snapshot (InstallSnapshot, section 5.2), which covers everything before the leader's first retained
+ * entry. Later entries follow as appends.
  */
 export interface SnapshotChunk {
   readonly type: 'snapshot';
   readonly term: Term;
-  /** The last entry that the snapshot stands for … */
+  /** The index of the last entry that the snapshot covers. */
   readonly index: LogIndex;
-  /** … and its term. */
+  /** The term of that entry. */
   readonly indexTerm: Term;
-  /** The place in the snapshot at which `data` begins. */
+  /** The byte offset of `data` in the snapshot. */
   readonly offset: number;
   readonly totalBytes: number;
   /** SHA-256 over the whole snapshot, 64 hexadecimal digits. */
   readonly digest: string;
-  /** Consensus does not look into it. */
+  /** Opaque to the consensus core. */
   readonly data: Uint8Array;
 }
 
 export interface SnapshotResult {
   readonly type: 'snapshot-result';
   readonly term: Term;
-  /** The snapshot's. */
+  /** The snapshot's index. */
   readonly index: LogIndex;
   /**
-   * The receiver holds it up to here, and waits for what follows. Its end is acknowledged with an append result, once
-   * it is durable.
+   * The number of bytes received so far. A complete snapshot is instead acknowledged with an append result, once it is
+   * durable.
    */
   readonly receivedBytes: number;
 }
@@ -177,12 +177,12 @@ const FROM_LEADERS: ReadonlySet<Message['type']> = new Set([
   'read-index-response',
 ]);
 
-/** Whether a leader or candidate sends this message. The others may count towards a quorum. */
+/** Whether only a leader or candidate sends this message type. The other types may count towards a quorum. */
 export function isFromLeaderOrCandidate({ type }: Message): boolean {
   return FROM_LEADERS.has(type);
 }
 
-/** A pre-vote's term is one that no server is in yet. */
+/** Whether this is a pre-vote request or grant, whose term is hypothetical and must not be adopted. */
 export function isPreVote(message: Message): boolean {
   return (
     (message.type === 'vote-request' && message.preVote) ||
@@ -190,7 +190,7 @@ export function isPreVote(message: Message): boolean {
   );
 }
 
-/** The leader of the message's term, where the message tells. */
+/** Returns the sender if the message shows that it is the leader of its term. */
 export function leaderOf(from: ActorId, message: Message): ActorId | undefined {
   return message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot' ? from : undefined;
 }

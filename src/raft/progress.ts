@@ -18,40 +18,41 @@ interface InFlight {
 }
 
 /**
- * What a leader knows of one follower. In `probe` it looks for the place where
- * the logs meet, one message at a time; in `replicate` it streams ahead of the
- * acknowledgements, as far as the window allows; in `snapshot` it waits until
- * the follower has what stands before the log's begin.
+ * The leader's replication state for one follower.
+ *
+ * - `probe`: searches for the last matching entry, one message at a time.
+ * - `replicate`: pipelines appends, up to the replication window.
+ * - `snapshot`: waits until the follower has installed a snapshot.
  */
 export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe';
-  /** The follower holds everything up to here durably. Never goes back within a term. */
+  /** The highest index known to be durable on the follower. Never decreases within a term. */
   matchIndex: LogIndex = logIndex(0);
   /** The next entry to send. */
   nextIndex: LogIndex;
-  /** Messages can reach the follower. */
+  /** Whether the link to the follower is open. */
   linkOpen: boolean;
   lastHeardMs: number;
-  /** It may not hear the leader's sparse heartbeats, and has answered no round since that came up. */
+  /** Whether the follower is suspected of missing sparse heartbeats. Cleared when it responds to a round. */
   isDoubted = false;
-  /** The latest heartbeat round that the follower answered. */
+  /** The latest heartbeat round that the follower acknowledged. */
   confirmedRound = 0;
-  /** Its disk, as it reported last. */
+  /** The disk pressure that the follower last reported. */
   diskPressure: DiskPressure = 'ok';
-  /** The highest commit index that the follower was told. */
+  /** The highest commit index sent to the follower. */
   commitIndexSent: LogIndex = logIndex(0);
-  /** A learner's: it has shown that it keeps up with the log. */
+  /** For a learner, whether it has caught up and can be promoted. */
   keepsUp = false;
   private catchUpRound: { readonly through: LogIndex; readonly sinceMs: number };
   private probeSentAtMs: number | undefined;
-  /** The snapshot under way: the entry that it ends with, and when the follower last spoke of it. */
+  /** The snapshot in flight: its last index, and when the follower last reported progress on it. */
   private snapshot: { readonly index: LogIndex; heardMs: number } | undefined;
-  /** The next entry holds events, and it takes none for now. */
+  /** The index of an entry with events that the follower cannot accept because its disk is full. */
   private refusedIndex: LogIndex | undefined;
   private inFlight: InFlight[] = [];
-  /** Since when the oldest message in flight is the next one to be answered. */
+  /** When the leader started waiting for a response to the oldest append in flight. */
   private unansweredSinceMs = 0;
-  /** When the follower was last asked for such an answer. */
+  /** When the leader last prompted the follower for an overdue response. */
   private askedMs = Number.NEGATIVE_INFINITY;
   private inFlightBytes = 0;
 
@@ -80,7 +81,7 @@ export class Progress {
     this.nextIndex = logIndex(lastIndex + 1);
   }
 
-  /** The follower holds everything up to `index`. */
+  /** Records that the follower has all entries up to `index`. */
   acknowledged(index: LogIndex, nowMs: number): void {
     if (index > this.matchIndex) {
       this.matchIndex = index;
@@ -102,10 +103,8 @@ export class Progress {
   }
 
   /**
-   * A learner catches up in rounds (dissertation, section 4.2.1): each is over
-   * when it holds what the log held when the round began. The first round that
-   * takes no longer than an election time-out shows that it would not hold up
-   * a majority.
+   * A learner catches up in rounds (dissertation, section 4.2.1). A round ends when the learner has every entry that
+   * existed at its start. A round that takes at most one election timeout shows that it would not slow down a majority.
    */
   measureCatchUp(lastIndex: LogIndex, nowMs: number, electionTimeoutMs: number): void {
     while (!this.keepsUp && this.matchIndex >= this.catchUpRound.through) {
@@ -114,19 +113,19 @@ export class Progress {
     }
   }
 
-  /** What the follower needs next stands at or before the log's begin. */
+  /** Whether the next entry that the follower needs has been compacted away. */
   needsSnapshot(beginIndex: LogIndex): boolean {
     return this.linkOpen && this.state !== 'snapshot' && this.nextIndex <= beginIndex;
   }
 
-  /** Sends no entries until the follower holds everything up to `index`. */
+  /** Pauses appends until the follower has all entries up to `index`. */
   snapshotBegun(index: LogIndex, nowMs: number): void {
     this.probeFrom(this.nextIndex);
     this.state = 'snapshot';
     this.snapshot = { index, heardMs: nowMs };
   }
 
-  /** Whether this snapshot is under way. */
+  /** Whether the snapshot with this index is in flight. */
   isTakingSnapshot(index: LogIndex): boolean {
     return this.snapshot?.index === index;
   }
@@ -135,7 +134,7 @@ export class Progress {
     if (this.snapshot !== undefined) this.snapshot.heardMs = nowMs;
   }
 
-  /** Looks again for the place where the logs meet, from `nextIndex` on. */
+  /** Enters the `probe` state, starting at `nextIndex`. */
   probeFrom(nextIndex: LogIndex): void {
     this.state = 'probe';
     this.probeSentAtMs = undefined;
@@ -145,7 +144,7 @@ export class Progress {
     this.nextIndex = logIndex(Math.max(nextIndex, this.matchIndex + 1));
   }
 
-  /** Its disk takes no entry after what it holds: nothing is sent until it does, or it turns out to hold more. */
+  /** Pauses appends because the follower's disk is full, until it has space or turns out to have more entries. */
   entryRefused(): void {
     this.restart();
     this.refusedIndex = this.nextIndex;
@@ -157,14 +156,14 @@ export class Progress {
     this.restart();
   }
 
-  /** Whatever was on its way may be lost. */
+  /** Probes again from the match index, because messages in flight may have been lost. */
   restart(): void {
     this.probeFrom(logIndex(this.matchIndex + 1));
   }
 
   /**
-   * Whether it is time to ask for the answer to an append. A probe is often lost: the replica may not be made yet. A
-   * pipeline is more often slow than broken, and to ask with each heartbeat would add to the load that slows it.
+   * Whether to prompt the follower for an overdue append response. Probes are often lost, because the replica may not
+   * exist yet. A pipeline is more often slow than broken, and prompting on every heartbeat would add to its load.
    */
   takeOverdue(nowMs: number, { heartbeatIntervalMs, electionTimeoutMs }: Timing): boolean {
     if (this.state === 'probe') return (this.probeSentAtMs ?? nowMs) < nowMs - heartbeatIntervalMs;
@@ -174,12 +173,12 @@ export class Progress {
     return true;
   }
 
-  /** A snapshot of which the follower has not spoken since before then is begun anew: a piece of it may be lost. */
+  /** Restarts a snapshot that has made no progress since `beforeMs`, because a chunk may have been lost. */
   giveUpSnapshot(beforeMs: number): void {
     if (this.snapshot !== undefined && this.snapshot.heardMs < beforeMs) this.restart();
   }
 
-  /** Whether a refusal of `index` answers what was sent last, and not something older. */
+  /** Whether a rejection of `index` refers to the current attempt rather than a stale one. */
   isCurrentRefusal(index: LogIndex): boolean {
     if (this.state === 'snapshot') return false;
     return this.state === 'replicate' ? index > this.matchIndex : index === this.nextIndex - 1;

@@ -7,44 +7,40 @@ import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
 import { doubt, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 
 /*
- * A group in which nothing happens quiesces: no heartbeats, no election timer.
- * CockroachDB's quiescence and TiKV's hibernation are the models; here the
- * followers are asked, and the leader quiesces only when all of them have that
- * are there. The return of one wakes it, and so does a loss that leaves no quorum.
+ * An idle Raft group quiesces: it stops its heartbeats and election timers. This follows CockroachDB's quiescence and
+ * TiKV's hibernation, except that the leader quiesces only after every reachable follower has agreed. It wakes when a
+ * follower returns or the quorum is lost.
  *
- * The leader asks with a heartbeat round, when each of them holds all that there
- * is, and was told that it is committed. A follower that agrees stops its election
- * timer and says so. A lost question or answer leaves the leader awake, and its next
- * heartbeat wakes the followers that have quiesced already; a late answer names
- * another round; a late question finds another log, or is followed by a heartbeat.
+ * The leader sets `quiesce` on a heartbeat round once each of those followers has the whole log and has been sent the
+ * commit index. A follower that agrees stops its election timer and replies. If a request or reply is lost, the leader
+ * stays awake and its next heartbeat wakes the followers. A delayed reply names an old round. A delayed request either
+ * no longer matches the log or is followed by a heartbeat.
  *
- * A server that has quiesced relies on the driver, which watches nodes instead of
- * groups and reports those that fall silent (`RaftCore.peerPresence`) and links that
- * change. Every input wakes it: a member that campaigns wakes the leader if it
- * reaches it, and if not, a follower that refuses its pre-vote asks the leader
- * to speak up. A server that leads no more stays mute, and the follower gives up on
- * it an election time-out after the question. Nothing here bears on
- * safety: votes, commits and reads are decided as in a group that is awake.
+ * A quiesced server relies on the driver, which monitors nodes instead of Raft groups and reports silent nodes
+ * (`RaftCore.peerPresence`) and link changes. Any input wakes the server. A campaigning member wakes the leader if it
+ * can reach it. Otherwise a follower rejects its pre-vote and asks the leader for a heartbeat. A former leader sends
+ * none, so that follower times out one election timeout later. Quiescence does not affect safety: votes, commits and
+ * reads follow the usual rules.
  *
- * docs/internals/multi-raft.md goes through the cases.
+ * docs/internals/multi-raft.md lists the failure cases.
  */
 
 const AWAKE = { name: 'awake' } as const;
 const QUIESCED = { name: 'quiesced' } as const;
 
-// The leader
+// Leader
 
-/** Called before a regular heartbeat round, which will ask the followers to quiesce where nothing is left to do. */
+/** Called before a regular heartbeat round. If the Raft group is idle, that round asks the followers to quiesce. */
 export function considerQuiescing(server: ServerState, role: LeaderRole): void {
   role.quiescence = hasNothingToDo(server, role) ? { name: 'asking', round: role.round + 1, agreed: new Set() } : AWAKE;
 }
 
-/** Whether the round that has just begun asks the followers to quiesce; any other round wakes them. */
+/** Whether the current round asks the followers to quiesce. Any other round wakes them. */
 export function asksToQuiesce(role: LeaderRole): boolean {
   return role.quiescence.name === 'asking' && role.quiescence.round === role.round;
 }
 
-/** A follower may agree to quiesce; one that has, and then wishes to hear the leader, takes that back. */
+/** Records a follower's agreement to quiesce. A later request for a heartbeat withdraws it. */
 export function followerAnswered(server: ServerState, role: LeaderRole, from: ActorId, answer: HeartbeatResult): void {
   const { quiescence } = role;
   if (quiescence.name !== 'asking') return;
@@ -54,7 +50,7 @@ export function followerAnswered(server: ServerState, role: LeaderRole, from: Ac
   quiesceOnceAgreed(server, role);
 }
 
-/** Quiesces once all followers have; whatever comes up after they were asked ends the asking. */
+/** Quiesces if all reachable followers have agreed and no work has arrived since the request. */
 export function quiesceOnceAgreed(server: ServerState, role: LeaderRole): void {
   const { quiescence } = role;
   if (quiescence.name !== 'asking') return;
@@ -64,14 +60,14 @@ export function quiesceOnceAgreed(server: ServerState, role: LeaderRole): void {
   if (allAgreed && hasNothingToDo(server, role)) role.quiescence = QUIESCED;
 }
 
-/** The follower can be reached, and its node was heard lately. */
+/** Whether the follower's link is open and its node is not silent. */
 function isPresent(server: ServerState, follower: ActorId, progress: Progress): boolean {
   return progress.linkOpen && !server.silentPeers.has(follower);
 }
 
 /**
- * A follower is about to be lost. A leader that has quiesced need not look into it as long as a quorum is there without
- * that one: all groups of a node learn of it at once.
+ * Called before a follower is marked as lost. A quiesced leader stays quiesced if the others still form a quorum,
+ * because otherwise all Raft groups on the node would wake at once.
  */
 export function followerLost(server: ServerState, role: LeaderRole, lost: ActorId): void {
   const remains = (actor: ActorId): boolean => {
@@ -83,10 +79,7 @@ export function followerLost(server: ServerState, role: LeaderRole, lost: ActorI
   if (!trustsQuorum(server, role)) role.heartbeatDueMs = Math.min(role.heartbeatDueMs, nextHeartbeatMs(server));
 }
 
-/**
- * The leader counts on being heard and answered again. No follower that is there is blamed for its silence while it was
- * not to speak.
- */
+/** Resumes heartbeats. Reachable followers count as just seen, since they had no reason to respond while quiesced. */
 export function wakeLeader(server: ServerState, role: LeaderRole): void {
   if (role.quiescence.name === 'quiesced') {
     for (const [follower, progress] of role.progress)
@@ -96,12 +89,12 @@ export function wakeLeader(server: ServerState, role: LeaderRole): void {
   role.quiescence = AWAKE;
 }
 
-/** Every message does but one that says that its sender has quiesced, and the answer to an election that is over. */
+/** Every message wakes the leader, except a reply that confirms quiescence and a late vote response. */
 export function wakesLeader(message: Message): boolean {
   return message.type !== 'vote-response' && !(message.type === 'heartbeat-result' && message.quiesced);
 }
 
-/** Heartbeats of all groups are due at the same moments, so that those to one node travel together. */
+/** Aligns heartbeats across Raft groups, so that those for one node share a frame. */
 export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = false): number {
   const intervalMs = isSparse ? settings.electionTimeoutMs : settings.heartbeatIntervalMs;
   return (Math.floor(nowMs / intervalMs) + 1) * intervalMs;
@@ -110,11 +103,11 @@ export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = fal
 function hasNothingToDo(server: ServerState, role: LeaderRole): boolean {
   const { settings, log, commitIndex, configuration, durability } = server;
   if (settings.quiescence !== true || role.transfer !== undefined || role.reads.length > 0) return false;
-  // Heartbeats tell this server when a follower's disk would let it lead.
+  // Stay awake, because heartbeat responses show when a follower has enough disk space to take over.
   if (server.diskPressure !== 'ok') return false;
   if (commitIndex < role.noopIndex || commitIndex !== log.lastIndex || durability.durableIndex !== log.lastIndex)
     return false;
-  // A learner waits to be made a voter, and a leader that does not vote is about to leave.
+  // A learner is waiting for promotion, and a leader that is not a voter is about to leave.
   if (isJoint(configuration) || configuration.learners.length > 0 || !isVoter(configuration, server.self)) return false;
   if (role.progress.size !== membersOf(configuration).length - 1) return false;
   const present = new Set([server.self]);
@@ -128,27 +121,27 @@ function hasNothingToDo(server: ServerState, role: LeaderRole): boolean {
   return isQuorum(configuration, (actor) => present.has(actor));
 }
 
-// The followers
+// Followers
 
-/** Quiesces where nothing speaks against it, now that the leader asks for it; whether it has. */
+/** Quiesces if the leader requests it and this follower is fully caught up. Returns whether it did. */
 export function agreesToQuiesce(server: ServerState, leader: ActorId, message: Heartbeat): boolean {
   const { role, log, durability } = server;
   if (!message.quiesce || server.settings.quiescence !== true || role.name !== 'follower') return false;
   const holdsAll = message.commitIndex === log.lastIndex && server.commitIndex === log.lastIndex;
   const isDurable = durability.durableIndex === log.lastIndex && durability.hardStateIsDurable;
-  // The driver reports the loss of a leader once, and this one's was reported before.
+  // The driver reports a lost leader only once, so do not quiesce if it has already done so.
   const isWatched = server.openLinks.has(leader) && !server.silentPeers.has(leader);
   if (!holdsAll || !isDurable || !isWatched) return false;
   role.quiescence = 'quiesced';
   return true;
 }
 
-/** This server is a follower that leaves it to the driver to miss the leader. */
+/** Whether this is a follower that relies on the driver to detect a leader failure. */
 export function reliesOnNode(server: ServerState): boolean {
   return (server.role.name === 'follower' && server.role.quiescence === 'quiesced') || server.followsSparsely;
 }
 
-/** A follower that has relied on the driver gives its leader an election time-out to be heard. */
+/** Restarts the election timer of a follower that was relying on the driver. */
 export function wakeFollower(server: ServerState, role: FollowerRole): void {
   if (!reliesOnNode(server)) return;
   role.quiescence = 'waking';
@@ -156,7 +149,7 @@ export function wakeFollower(server: ServerState, role: FollowerRole): void {
   server.awaitLeader();
 }
 
-/** A command need not wake the leader, which may refuse it or look into it for long: so it is asked to speak. */
+/** Wakes a follower and requests a heartbeat. A forwarded command may be rejected or slow, and not wake the leader. */
 export function expectLeader(server: ServerState): void {
   const { role } = server;
   if (role.name !== 'follower' || role.quiescence !== 'quiesced') return;
@@ -165,8 +158,8 @@ export function expectLeader(server: ServerState): void {
 }
 
 /**
- * A member campaigns. Where that is the leader itself it leads no more; else it may only be that the candidate and the
- * leader don't hear each other.
+ * Handles another member's campaign. If the candidate was the leader, it has stepped down. Otherwise the candidate may
+ * merely be partitioned from the leader.
  */
 export function wakeByCampaign(server: ServerState, role: FollowerRole, candidate: ActorId): void {
   if (candidate === role.leader) {
@@ -177,13 +170,13 @@ export function wakeByCampaign(server: ServerState, role: FollowerRole, candidat
   askLeaderToSpeak(server, role);
 }
 
-/** An answer to no round: a leader that has quiesced takes it for a wish to hear it. */
+/** Sends a heartbeat result for round 0, which a quiesced leader treats as a request for a heartbeat. */
 export function askLeaderToSpeak(server: ServerState, role: FollowerRole): void {
   if (role.quiescence !== 'waking' || role.leader === undefined) return;
   server.send(role.leader, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });
 }
 
-// Both
+// Leader and followers
 
 export function isQuiesced({ role }: ServerState): boolean {
   return role.name === 'leader'
@@ -192,8 +185,8 @@ export function isQuiesced({ role }: ServerState): boolean {
 }
 
 /**
- * The peers that a server relies on, or that rely on it, while heartbeats are sparse or none. A follower that is
- * waking may follow a leader that is still quiesced.
+ * Returns the peers that this server relies on, or that rely on it, while heartbeats are sparse or stopped. A waking
+ * follower's leader may still be quiesced.
  */
 export function watchedPeers(server: ServerState): ActorId[] {
   const { role } = server;
@@ -201,16 +194,16 @@ export function watchedPeers(server: ServerState): ActorId[] {
   return role.name === 'follower' && role.leader !== undefined && hearsSeldom(role) ? [role.leader] : [];
 }
 
-/** The follower's leader may have quiesced, or sends sparse heartbeats. */
+/** Whether the follower's leader may be quiesced or sends sparse heartbeats. */
 export function hearsSeldom(role: FollowerRole): boolean {
   return role.quiescence !== 'awake' || role.isSparse === true;
 }
 
-/** The driver has heard nothing of a peer's node for an election time-out, or something again. */
+/** Handles the driver's report that a peer's node has been silent for an election timeout, or is back. */
 export function peerPresenceChanged(server: ServerState, peer: ActorId, state: 'present' | 'silent'): void {
   const { role, settings, nowMs } = server;
   if (state === 'present') {
-    // It may lack what came up meanwhile.
+    // The peer may have missed entries.
     if (server.silentPeers.delete(peer) && role.name === 'leader') wakeLeader(server, role);
     return;
   }
@@ -223,7 +216,8 @@ export function peerPresenceChanged(server: ServerState, peer: ActorId, state: '
   } else if (role.name === 'follower' && role.leader === peer && hearsSeldom(role)) {
     const plannedMs = role.quiescence !== 'quiesced' ? server.electionDeadlineMs : Number.POSITIVE_INFINITY;
     role.quiescence = 'waking';
-    // The driver has waited for it already; many groups rely on the node, and must not all campaign at once.
+    // The driver has already waited one timeout. Add only jitter, so that the node's groups do not all campaign at
+    // once.
     server.leaderHeardMs = nowMs - settings.electionTimeoutMs;
     server.resetElectionDeadline(0, settings.electionTimeoutMs);
     server.electionDeadlineMs = Math.min(server.electionDeadlineMs, plannedMs);

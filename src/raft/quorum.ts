@@ -1,7 +1,7 @@
 import { type ActorId, type LogIndex, logIndex } from '../base/index.js';
 import type { Configuration } from './configuration.js';
 
-/** What the votes counted so far decide. */
+/** The result of an election, given the votes so far. */
 export type VoteOutcome = 'won' | 'lost' | 'pending';
 
 /** Members needed for a majority of `size`. */
@@ -10,9 +10,8 @@ export function majorityOf(size: number): number {
 }
 
 /**
- * The highest index that a majority of `voters` holds; in a joint configuration,
- * a majority of each half (dissertation, section 4.3). Learners are never asked.
- * A configuration without voters commits nothing.
+ * Returns the highest index that a majority of voters has. A joint configuration needs a majority of each half
+ * (dissertation, section 4.3). Learners do not count, and a configuration without voters commits nothing.
  */
 export function committedIndex(configuration: Configuration, matchOf: (actor: ActorId) => LogIndex): LogIndex {
   const incoming = majorityIndex(configuration.voters, matchOf);
@@ -21,15 +20,15 @@ export function committedIndex(configuration: Configuration, matchOf: (actor: Ac
 }
 
 /**
- * What the votes decide. `granted` holds the voters that have answered. An election is lost as soon as a half can no
- * longer reach its majority.
+ * Tallies the votes. `granted` has an entry for each voter that has responded. An election is lost as soon as either
+ * half of the configuration can no longer reach a majority.
  */
 export function voteOutcome(configuration: Configuration, granted: ReadonlyMap<ActorId, boolean>): VoteOutcome {
   if (isQuorum(configuration, (voter) => granted.get(voter) === true)) return 'won';
   return isQuorum(configuration, (voter) => granted.get(voter) !== false) ? 'pending' : 'lost';
 }
 
-/** Whether the servers for which `present` holds are a quorum. */
+/** Whether the servers that satisfy `present` form a quorum. */
 export function isQuorum(configuration: Configuration, present: (actor: ActorId) => boolean): boolean {
   const half = (voters: readonly ActorId[]): boolean => voters.filter(present).length >= majorityOf(voters.length);
   return half(configuration.voters) && (configuration.outgoing.length === 0 || half(configuration.outgoing));
@@ -38,7 +37,7 @@ export function isQuorum(configuration: Configuration, present: (actor: ActorId)
 function majorityIndex(voters: readonly ActorId[], matchOf: (actor: ActorId) => LogIndex): LogIndex {
   const matches = voters.map(matchOf);
   let highest = logIndex(0);
-  // Asked for with every acknowledgement, of a handful of voters: counting is cheaper than sorting.
+  // This runs on every acknowledgement, and for a few voters counting is cheaper than sorting.
   for (const candidate of matches) {
     if (candidate <= highest) continue;
     let holders = 0;

@@ -6,50 +6,47 @@ import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
 
 export interface Settings {
-  /** A follower campaigns after one of these without a leader, and up to a quarter more. */
+  /** A follower campaigns after this long without a leader, plus up to 25% jitter. */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
   /** Per follower. */
   readonly replicationWindow: ReplicationWindow;
-  /**
-   * Whether a group in which nothing happens quiesces. The driver then has to report nodes that fall silent.
-   * Default: no.
-   */
+  /** Whether an idle Raft group quiesces. If so, the driver must report silent nodes. Default: false. */
   readonly quiescence?: boolean;
-  /** Heartbeats are sparse on a node with more groups awake than this. Default: `LIMITS.awakeGroups`. */
+  /** Heartbeats are sparse on a node with more awake Raft groups than this. Default: `LIMITS.awakeGroups`. */
   readonly sparseAbove?: number;
 }
 
 export interface FollowerRole {
   readonly name: 'follower';
   readonly leader: ActorId | undefined;
-  /** `quiesced`: it waits for no heartbeats; `waking`: it was quiesced, and has not heard the leader since. */
+  /** `quiesced`: expects no heartbeats. `waking`: was quiesced and has not heard from the leader since. */
   quiescence: 'awake' | 'quiesced' | 'waking';
-  /** The leader's last heartbeat round was sparse. */
+  /** Whether the leader's last heartbeat round was sparse. */
   isSparse?: boolean;
 }
 
 export interface CandidateRole {
   readonly name: 'pre-candidate' | 'candidate';
   readonly votes: Map<ActorId, boolean>;
-  /** A pre-candidate's votes of the election that it began in this term, if any: the missing ones may still come. */
+  /** For a pre-candidate, the votes of its unfinished election in this term. Late votes can still win it. */
   readonly undecided?: Map<ActorId, boolean> | undefined;
 }
 
 /**
- * A read that waits for proof that this server still led when it arrived (dissertation, section 6.4). All that wait
- * share the next heartbeat round.
+ * A read that waits for confirmation that this server was the leader when it arrived (dissertation, section 6.4). All
+ * waiting reads share the next heartbeat round.
  */
 export interface WaitingRead {
   readonly from: ActorId;
   readonly requestId: number;
   /** The commit index when the read arrived; undefined until the leader's no-op is committed. */
   index: LogIndex | undefined;
-  /** A quorum's answer to this heartbeat round or a later one confirms the read. */
+  /** The read is confirmed when a quorum acknowledges this heartbeat round or a later one. */
   readonly round: number;
 }
 
-/** A read that was asked for here and is settled: safe at `index`, or not confirmed (0). */
+/** The result of a local read-index request. `index` is 0 if the read could not be confirmed. */
 export interface ReadResult {
   readonly requestId: number;
   readonly index: LogIndex;
@@ -58,7 +55,7 @@ export interface ReadResult {
 export interface LeaderRole {
   readonly name: 'leader';
   readonly progress: Map<ActorId, Progress>;
-  /** Index of the no-op that opened the term: until it is committed nothing is known to be (section 6.4). */
+  /** The index of this term's no-op. Until it commits, the leader's commit index may be stale (section 6.4). */
   readonly noopIndex: LogIndex;
   reads: WaitingRead[];
   /** Number of the last heartbeat round that was started. */
@@ -66,12 +63,12 @@ export interface LeaderRole {
   heartbeatDueMs: number;
   /** When the last sparse round began. */
   sparseRoundMs: number;
-  /** Set while leadership is being handed over: no proposals are taken. */
+  /** Set during a leadership transfer, which blocks proposals. */
   transfer: { readonly to: ActorId; readonly untilMs: number; sent: boolean } | undefined;
   quiescence: LeaderQuiescence;
 }
 
-/** `asking`: a heartbeat round asks the followers to quiesce; `quiesced`: they have, and no heartbeats are sent. */
+/** `asking`: a heartbeat round has asked the followers to quiesce. `quiesced`: they agreed, and heartbeats stopped. */
 export type LeaderQuiescence =
   | { readonly name: 'awake' }
   | { readonly name: 'asking'; readonly round: number; readonly agreed: Set<ActorId> }
@@ -79,28 +76,28 @@ export type LeaderQuiescence =
 
 export type Role = FollowerRole | CandidateRole | LeaderRole;
 
-/** An entry of the leader's own making: a configuration, or the no-op that opens its term. */
+/** An entry that the leader itself generates: a configuration, or the no-op that starts its term. */
 export interface OwnEntry {
   readonly index: LogIndex;
   readonly configuration: Configuration | undefined;
 }
 
-/** What the driver has to do, in the order in which it came up. Taken with `RaftCore.takeOutput`. */
+/** The pending work for the driver, in the order it was produced. Collect it with `RaftCore.takeOutput`. */
 export class Output {
   messages: Outbound[] = [];
   reads: ReadResult[] = [];
   /**
-   * Entries of the message just stepped in that belong into the log now: those from this index on; anything above it in
-   * the log is gone.
+   * The first index of the last stepped message that must be appended. Existing entries from this index on are
+   * truncated.
    */
   acceptedFrom: LogIndex | undefined;
-  /** What the core has appended by itself, in order: each needs a body at once. */
+  /** Entries that the core itself appended, in order. The driver must create their bodies immediately. */
   ownEntries: OwnEntry[] = [];
-  /** A piece of a snapshot that this server needs, to be put with those before it: see `RaftCore.snapshotReceived`. */
+  /** A received snapshot chunk for the driver to assemble. See `RaftCore.snapshotReceived`. */
   snapshotChunk: { readonly from: ActorId; readonly message: SnapshotChunk } | undefined;
-  /** What followers have taken in of the snapshots under way. */
+  /** Followers' progress on the snapshots in flight. */
   snapshotResults: { readonly from: ActorId; readonly index: LogIndex; readonly receivedBytes: number }[] = [];
-  /** Elections begun since the output was last taken, pre-votes included. */
+  /** The number of elections and pre-votes started since the output was last collected. */
   campaigns = 0;
 }
 
@@ -109,7 +106,7 @@ export interface CoreOptions {
   readonly settings: Settings;
   readonly random: Random;
   readonly nowMs: number;
-  /** Holds until {@link RaftCore.diskPressureChanged} tells another. Default: ok. */
+  /** The initial value, updated by {@link RaftCore.diskPressureChanged}. Default: `ok`. */
   readonly diskPressure?: DiskPressure;
   readonly hardState: HardState;
   readonly begin: { readonly index: LogIndex; readonly term: Term };
@@ -117,16 +114,16 @@ export interface CoreOptions {
   readonly lastIndex: LogIndex;
   readonly configurations: readonly IndexedConfiguration[];
   readonly commitIndex: LogIndex;
-  /** Where this server's log ended when it left the group and deleted it. Absent: it never did. */
+  /** The last entry of the log that this server deleted when it left the Raft group, if it ever did. */
   readonly deletedLog?: LastEntry | undefined;
 }
 
-/** So many terms without a leader are taken for split votes; with each further one a server waits twice as long … */
+/** This many leaderless terms are treated as split votes. Each further one doubles the election timeout. */
 const SPLIT_TERMS = 2;
-/** … up to so many times. */
+/** The maximum multiplier of the election timeout. */
 const BACK_OFF_MAX = 8;
 
-/** What a server knows. Only the handlers in the neighbouring files change it. */
+/** The state of one Raft server. Only the handlers in this directory modify it. */
 export class ServerState {
   readonly self: ActorId;
   readonly settings: Settings;
@@ -135,31 +132,31 @@ export class ServerState {
   /** A server uses the latest one in its log, committed or not (dissertation, section 4.1). */
   readonly configurations: IndexedHistory<IndexedConfiguration>;
   readonly durability: Durability;
-  /** Peers whose link is open; a new leader starts from it. */
+  /** Peers with an open link. A new leader initializes its progress from this. */
   readonly openLinks = new Set<ActorId>();
-  /** Peers whose nodes have not been heard for an election time-out, as far as the driver has told. */
+  /** Peers whose nodes have been silent for an election timeout, as reported by the driver. */
   readonly silentPeers = new Set<ActorId>();
   role: Role;
-  /** How this server's disk stands, as far as the driver has told. */
+  /** This server's disk pressure, as reported by the driver. */
   diskPressure: DiskPressure;
   commitIndex: LogIndex;
-  /** The log is known to match that of this term's leader up to here. */
+  /** The highest index known to match the log of this term's leader. */
   matchedIndex: LogIndex;
-  /** This term's leader was told that everything up to here is durable. */
+  /** The highest index acknowledged as durable to this term's leader. */
   acknowledgedIndex: LogIndex;
   nowMs: number;
-  /** When a server that hears of no leader campaigns. */
+  /** When to campaign if no leader is heard from. */
   electionDeadlineMs: number;
-  /** When that deadline was drawn. */
+  /** When the election deadline was last randomized. */
   private deadlineDrawnMs: number;
-  /** When the leader of this term was last heard. */
+  /** When this term's leader was last heard from. */
   leaderHeardMs = Number.NEGATIVE_INFINITY;
-  /** Terms that this server has entered since it last led, or heard a leader. */
+  /** The number of terms since this server last was the leader or heard from one. */
   leaderlessTerms = 0;
-  /** On this node, as of the last tick. */
+  /** The number of awake Raft groups on this node, as of the last tick. */
   awakeGroups = 0;
   output = new Output();
-  /** The configurations mean another server by this one's name: one that had the name before it. */
+  /** Whether this server's actor id in the configurations refers to a predecessor with the same id. */
   hasStaleIdentity = false;
   private hardState: HardState;
   private readonly deletedLog: LastEntry | undefined;
@@ -200,11 +197,9 @@ export class ServerState {
   }
 
   /**
-   * Also a voter that the latest configuration leaves out, until it knows that to
-   * be committed: where no other has the entries that it has, no other can
-   * be elected (section 4.2.2, figure 4.6). Never one that catches up on the time
-   * of another server of its name: two such could make up a majority that has
-   * forgotten everything.
+   * True for a voter, including one whose removal is not known to be committed, because it may be the only server whose
+   * log can win (section 4.2.2, figure 4.6). False while it is replaying its predecessor's history, since two such
+   * servers could form a majority that has lost all data.
    */
   get mayCampaign(): boolean {
     if (this.hasForgotten) return false;
@@ -215,8 +210,8 @@ export class ServerState {
   }
 
   /**
-   * Any member of a configuration that a candidate may still count by: see `blocksElection`. A restart can take the
-   * commit index back by several configurations.
+   * True for a member of any configuration that a candidate may still be using. See `blocksElection`. A restart can
+   * move the commit index back by several configurations.
    */
   get mayCampaignIfNeeded(): boolean {
     if (this.hasForgotten) return false;
@@ -228,8 +223,8 @@ export class ServerState {
   }
 
   /**
-   * A server that has deleted its log votes as if it still had it, for others and for itself: it has acknowledged those
-   * entries, and a majority of an old configuration may count on that (section 3.6.1; Kudu's "tombstoned voting").
+   * A server that has deleted its log votes, also for itself, as if it still had it. It acknowledged those entries, and
+   * a majority of an old configuration may depend on that (section 3.6.1; Kudu's "tombstoned voting").
    */
   isBehindDeletedLog(log: LastEntry): boolean {
     return this.deletedLog !== undefined && isBehind(log, this.deletedLog);
@@ -240,14 +235,14 @@ export class ServerState {
     return this.role.name === 'follower' ? this.role.leader : undefined;
   }
 
-  /** This server is a follower that is awake, gets sparse heartbeats, and hears the node that they come from. */
+  /** Whether this is an awake follower that gets sparse heartbeats from a node that is not silent. */
   get followsSparsely(): boolean {
     const { role } = this;
     if (role.name !== 'follower' || role.leader === undefined) return false;
     return role.isSparse === true && role.quiescence === 'awake' && !this.silentPeers.has(role.leader);
   }
 
-  /** How long this server waits for a word of its leader. */
+  /** How long this server waits for a message from its leader. */
   private get leaderTimeoutMs(): number {
     return (this.followsSparsely ? LIMITS.missedSparseHeartbeats : 1) * this.settings.electionTimeoutMs;
   }
@@ -268,7 +263,7 @@ export class ServerState {
     if (outbound !== undefined) this.output.messages.push(outbound);
   }
 
-  /** Whether a leader was heard so recently that an election would only disturb it (sections 4.2.3 and 9.6). */
+  /** Whether a leader was heard from so recently that an election would be disruptive (sections 4.2.3 and 9.6). */
   hearsLeader(): boolean {
     if (this.role.name === 'leader') return true;
     if (this.role.name === 'follower' && this.role.quiescence === 'quiesced') return true;
@@ -276,9 +271,9 @@ export class ServerState {
   }
 
   /**
-   * Draws the next election deadline: after `base` and, at random, up to `spread` more (section 3.4). A server under
-   * disk pressure lets the other servers stand first. Where one election after another fails, all wait longer: messages
-   * may take more time than a server waits, and then each candidate would depose the one before it.
+   * Sets the election deadline to `baseMs` plus a random time of up to `spreadMs` (section 3.4). A server under disk
+   * pressure waits longer, so that others campaign first. Repeated failed elections back off, because if messages take
+   * longer than the timeout, each candidate would depose the previous one.
    */
   resetElectionDeadline(baseMs: number, spreadMs: number): void {
     const pressureMs = this.diskPressure === 'ok' ? 0 : this.settings.electionTimeoutMs;
@@ -287,14 +282,14 @@ export class ServerState {
     this.deadlineDrawnMs = this.nowMs;
   }
 
-  /** The election deadline; none while term or vote wait for the disk, because no message leaves meanwhile. */
+  /** The election deadline. It is suspended until the term and vote are durable, since no message is sent before. */
   get campaignDueMs(): number {
     return this.durability.hardStateIsDurable ? this.electionDeadlineMs : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Term and vote are durable, and the other servers hear of them now: the wait for an answer begins only here. A
-   * candidate also gives the disks of the voters as long as its own has taken.
+   * Called when the term and vote become durable. Messages are sent only now, so the timer starts here. A candidate
+   * also allows the voters as much time for their writes as its own took.
    */
   restartElectionTimer(): void {
     const waitedMs = this.nowMs - this.deadlineDrawnMs;
@@ -307,7 +302,7 @@ export class ServerState {
   becomeFollower(newTerm: Term, leader: ActorId | undefined): void {
     if (newTerm > this.term) this.setHardState({ term: newTerm, vote: undefined });
     if (this.role.name === 'leader') {
-      // None of them can be confirmed any more; the other servers ask again by themselves.
+      // Fail the local reads, which can no longer be confirmed. Other servers retry theirs.
       const own = this.role.reads.filter(({ from }) => from === this.self);
       this.output.reads.push(...own.map(({ requestId }) => ({ requestId, index: logIndex(0) })));
     }
@@ -320,14 +315,14 @@ export class ServerState {
   }
 
   /**
-   * Gives a leader its time to be heard. All that wait for the next leader lose what is added at random, so
-   * that is little: of two that campaign at once even so, one stands back (`handleVoteRequest`).
+   * Restarts the election timer. The jitter is small because it delays every failover. If two servers still campaign at
+   * once, one yields (`handleVoteRequest`).
    */
   awaitLeader(): void {
     this.resetElectionDeadline(this.leaderTimeoutMs, this.settings.electionTimeoutMs / 4);
   }
 
-  /** Nothing is heard of the leader any more; the role and the term stay. */
+  /** Becomes a follower without a leader, in the same term. */
   forgetLeader(): void {
     this.becomeFollower(this.term, undefined);
   }

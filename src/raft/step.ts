@@ -22,9 +22,7 @@ import {
 import type { FollowerRole, ServerState } from './server-state.js';
 import { doubt, wasSparse } from './sparse-heartbeats.js';
 
-/**
- * Throws INVALID_ARGUMENT where no member that works as it should can have sent the message: it must not be stepped in.
- */
+/** Throws INVALID_ARGUMENT if no correct member could have sent the message. Such a message must not be stepped. */
 export function requirePlausible({ term, log, role }: ServerState, from: ActorId, message: Message): void {
   const refused = (why: string): FlotillaError => invalidArgument(`message of actor ${from}: ${why}`);
   if (message.term > term + LIMITS.longestJump) throw refused(`term ${message.term} can't have come after ${term}`);
@@ -36,7 +34,7 @@ export function requirePlausible({ term, log, role }: ServerState, from: ActorId
     throw refused(`entry ${message.index} is not in this leader's log`);
 }
 
-/** Takes in a message of another member: its term first, then what it says. */
+/** Processes a message from another member: first its term, then its content. */
 export function step(server: ServerState, from: ActorId, message: Message): void {
   if (message.type === 'replica-notice') {
     replicaIsGone(server, from);
@@ -44,7 +42,7 @@ export function step(server: ServerState, from: ActorId, message: Message): void
   }
   wakeByMessage(server, from, message);
   if (message.type === 'vote-request' && !message.preVote && !message.leadershipTransfer && server.hearsLeader()) {
-    // A server that was removed or cut off must not depose a leader that the other servers hear (section 4.2.3).
+    // A removed or partitioned server must not depose a leader that the others still hear from (section 4.2.3).
     return;
   }
   if (message.term > server.term && !isPreVote(message)) server.becomeFollower(message.term, leaderOf(from, message));
@@ -53,10 +51,9 @@ export function step(server: ServerState, from: ActorId, message: Message): void
 }
 
 /**
- * A server of an older term learns of the newer one; without this, one that
- * pre-votes in vain would never come back. An append is not refused: by the
- * time of the answer its sender may lead this term, and would take the refusal
- * for one of what it sends now.
+ * Informs a server with a stale term of the current one. Otherwise a server whose pre-votes keep failing would never
+ * rejoin. A stale append gets no rejection, because its sender may be the leader of this term by the time the response
+ * arrives, and would apply it to a current append.
  */
 function answerStale(server: ServerState, from: ActorId, message: Message): void {
   if (message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot') {
@@ -66,7 +63,7 @@ function answerStale(server: ServerState, from: ActorId, message: Message): void
   }
 }
 
-/** Its node is still up, so a quiesced group would never miss it. */
+/** Handles a peer that has replaced its replica. Its node is still up, so a quiesced group would not notice. */
 function replicaIsGone(server: ServerState, peer: ActorId): void {
   const { role } = server;
   if (role.name === 'leader' && isQuiesced(server)) startHeartbeatRound(server, role);
@@ -93,7 +90,7 @@ function dispatch(server: ServerState, from: ActorId, message: Exclude<Message, 
       break;
     case 'heartbeat-result':
       if (role.name === 'leader') handleHeartbeatResult(server, role, from, message);
-      // Late answers to this server, from when it led itself, look the same, and cost a pre-vote in vain.
+      // The leader has stepped down. A late response from when this server led looks the same, and costs one pre-vote.
       else if (server.leader === from) leaderIsGone(server);
       break;
     case 'timeout-now':
@@ -116,13 +113,10 @@ function dispatch(server: ServerState, from: ActorId, message: Exclude<Message, 
   }
 }
 
-/**
- * A member's message that is about to be taken in wakes its receiver. A leader's own messages do so where they are
- * handled.
- */
+/** Wakes the receiver before a member's message is processed. The handlers of leader messages do this themselves. */
 function wakeByMessage(server: ServerState, from: ActorId, message: Message): void {
   const { role } = server;
-  // A server that was removed and has not heard of it campaigns for ever.
+  // A server that has not learned of its removal campaigns forever, and must not wake the group.
   if (!isVoter(server.configuration, from)) return;
   const campaigns = message.type === 'vote-request' && message.term > server.term;
   if (role.name === 'follower' && hearsSeldom(role) && campaigns) wakeByCampaign(server, role, from);
@@ -141,8 +135,8 @@ function missesLeader({ term }: ServerState, message: Message): boolean {
 }
 
 /**
- * What the driver tells of the link to a peer. `refused`: its process is gone, so waiting for it to speak again is in
- * vain.
+ * The state of the link to a peer, as reported by the driver. `refused` means that the peer's process is not running,
+ * so there is no point in waiting for it.
  */
 export type LinkChange = 'open' | 'closed' | 'refused';
 
@@ -162,7 +156,7 @@ export function linkChanged(server: ServerState, peer: ActorId, state: LinkChang
   }
 }
 
-/** It has ended, or stepped down: waiting for it to speak again is in vain. */
+/** Campaigns soon, because the leader is known to have exited or stepped down. */
 function leaderIsGone(server: ServerState): void {
   server.forgetLeader();
   server.resetElectionDeadline(20, 80);

@@ -4,8 +4,8 @@ import type { Progress } from './progress.js';
 import type { LeaderRole, ServerState } from './server-state.js';
 
 /**
- * Hands leadership to `to`, or to the voter that holds most. False where there is none. Proposals are refused
- * meanwhile (section 3.10).
+ * Starts a leadership transfer to `to`, or to the most up-to-date voter. Returns false if there is no valid target.
+ * Proposals are rejected during the transfer (section 3.10).
  */
 export function startTransfer(server: ServerState, role: LeaderRole, to: ActorId | undefined): boolean {
   const target = to ?? bestSuccessor(server, role);
@@ -15,20 +15,20 @@ export function startTransfer(server: ServerState, role: LeaderRole, to: ActorId
   return true;
 }
 
-/** Lets the successor campaign as soon as it holds everything. */
+/** Sends TimeoutNow to the successor once it has the whole log. */
 export function handOverWhenCaughtUp(server: ServerState, role: LeaderRole): void {
   const { transfer } = role;
   if (transfer === undefined || transfer.sent) return;
   if (role.progress.get(transfer.to)?.matchIndex !== server.log.lastIndex) return;
   const stays = isVoter(server.configuration, server.self);
-  // No later leader tells one that has left what became of its entries: it goes when it knows that of all.
+  // A removed leader would never learn the outcome of its pending entries, so it waits until they commit.
   if (!stays && server.commitIndex < server.log.lastIndex) return;
   transfer.sent = true;
   server.send(transfer.to, { type: 'timeout-now', term: server.term });
   if (!stays) server.becomeFollower(server.term, undefined);
 }
 
-/** The voter within reach that holds most, of those that `isFit` lets through; one whose disk is ok goes first. */
+/** Returns the most up-to-date reachable voter that satisfies `isFit`, preferring those without disk pressure. */
 export function bestSuccessor(
   server: ServerState,
   role: LeaderRole,
