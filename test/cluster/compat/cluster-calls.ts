@@ -47,9 +47,16 @@ export async function relayEveryCall({ caller, leader, bystander, version, conne
 
 async function useNonDurableEvents(client: FlotillaClient): Promise<void> {
   const tail = client.tail({ glob: '/live', fromNow: true, nonDurable: true });
+  let hasReceived = false;
   const [{ value: event }] = await Promise.all([
-    tail.next(),
-    until('the tail listens', async () => (await client.publish([{ namespace: '/live', data: 'now' }])) === 1),
+    tail.next().finally(() => {
+      hasReceived = true;
+    }),
+    // The count that `publish` returns can still include an earlier tail, so it does not prove that this one listens.
+    until('the tail receives an event', async () => {
+      await client.publish([{ namespace: '/live', data: 'now' }]);
+      return hasReceived;
+    }),
   ]);
   assert.equal(Buffer.from(event?.data ?? []).toString(), 'now');
   await tail.return();
