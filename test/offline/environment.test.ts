@@ -4,8 +4,17 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { FlotillaError } from '../../src/base/index.js';
-import { dumpNode, inspectNode, inspectSurvivor, repairNode, verifyNode } from '../../src/offline/index.js';
+import { actorId, FlotillaError } from '../../src/base/index.js';
+import { migrateDirectory } from '../../src/migrate/index.js';
+import {
+  dumpNode,
+  inspectNode,
+  inspectSurvivor,
+  repairNode,
+  salvageStream,
+  verifyNode,
+} from '../../src/offline/index.js';
+import { Unpacked } from '../migrate/fixtures.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { filesIn, runNode } from './rescue-fixture.js';
 
@@ -93,4 +102,31 @@ test('offline tools give no verdict and change nothing if the environment fails'
     });
   }
   assert.deepEqual((await verifyNode(node)).damages, []);
+});
+
+test('salvage reports no loss if it may not read a file', async (context) => {
+  const dataDir = await scratchDirectory(context);
+  const running = await runNode(context, dataDir);
+  await running.client().produce({ namespace: '/a', data: 'one' });
+  await running.stop();
+  failing(context, 'readFile', /header$/, 'EACCES');
+  try {
+    await assert.rejects(salvageStream({ dataDir, actor: 1, stream: 'default' }), /EACCES.*header/);
+  } finally {
+    context.mock.restoreAll();
+    syncBuiltinESMExports();
+  }
+});
+
+test('a migration whose rehearsal finds no space reports that and can be repeated', async (context) => {
+  const path = join(new Unpacked(context, 'a8c31cb/standalone').dataDir, 'node-1');
+  failing(context, 'copyFile', /migration\.tmp/, 'ENOSPC');
+  try {
+    const failure = { code: 'DISK_NEARLY_FULL', message: /migration\.tmp/ };
+    await assert.rejects(migrateDirectory({ path, actor: actorId(1) }), failure);
+  } finally {
+    context.mock.restoreAll();
+    syncBuiltinESMExports();
+  }
+  await migrateDirectory({ path, actor: actorId(1) });
 });
