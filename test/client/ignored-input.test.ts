@@ -8,7 +8,7 @@ import { captureWarnings } from '../support/warnings.js';
 
 const EVENT = { namespace: '/a' };
 
-test('a key that would drop data, a filter, a limit, a condition or a permission is refused', async () => {
+test('rejects an unknown key if ignoring it would drop data, a filter, a limit, a condition or a permission', async () => {
   const client = new FlotillaClient();
   // Nothing is sent even if a check is missing.
   await client.close();
@@ -47,7 +47,7 @@ test('a key that would drop data, a filter, a limit, a condition or a permission
     );
 });
 
-test('a harmless key causes one warning, and the keys of a read event none', (context) => {
+test('warns once about a harmless unknown key, and never about the keys of an event that was read', (context) => {
   const warnings = captureWarnings(context);
   for (const extra of [{ id: '1.1', timestamp: new Date() }, { remark: 1 }, { remark: 2 }])
     toNewEvent({ ...EVENT, ...extra }, 'event');
@@ -67,7 +67,7 @@ test('one object can configure a group and its worker, and unused features can b
   assert.match(String(warnings), /"tls" is ignored.*"concurrency" is ignored/);
 });
 
-test('a value that its encoding would lose is refused with its path', () => {
+test('rejects a value that would be lost in encoding, and reports its path', () => {
   class Money {
     readonly #cents = 1;
     get cents(): number {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
 
-test('a client whose hosts are of two clusters stays with the one that it met first', async () => {
+test('a client whose hosts belong to two clusters uses only the first cluster it contacts', async () => {
   const [ours, theirs] = [await cluster(1), await cluster(1)];
   const [own, foreign] = [...ours.nodes, ...theirs.nodes];
   assert.ok(own !== undefined && foreign !== undefined);
@@ -11,7 +11,7 @@ test('a client whose hosts are of two clusters stays with the one that it met fi
   const receipt = await client.produce({ namespace: '/a', data: '1' });
   const { port } = own;
   await own.kill();
-  // It may have gone out before the client heard that its node is gone.
+  // This event may be sent before the client notices that its node is down.
   await client.produce({ namespace: '/a', data: 'lost' }).catch(() => undefined);
   await assert.rejects(client.produce({ namespace: '/a', data: '2' }), code('FOREIGN_NODE'));
   await assert.rejects(client.get(receipt.id), code('FOREIGN_NODE'));

@@ -1,4 +1,4 @@
-/** What a client gives up is gone: connections, timers and listeners, on both sides, and the memory that they took. */
+/** Tests that a client leaks no connections, timers, listeners or memory, on either side of the connection. */
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { afterEach, test } from 'node:test';
@@ -27,14 +27,14 @@ async function startNode(events = 3): Promise<FakeNode> {
   return node;
 }
 
-/** Tails that have read what there is and wait for more. */
+/** Starts tails that have caught up and are waiting for new events. */
 async function startTails(client: FlotillaClient, count: number): Promise<Promise<unknown>[]> {
   const tails = Array.from({ length: count }, () => client.tail({ startAfter: '2.1' }));
   for (const tail of tails) await tail.next();
   return tails.map((tail) => tail.next().catch((error: FlotillaError) => error.code));
 }
 
-test('many tails and a producer over an outage leave nothing behind when the client is closed', async () => {
+test('closing a client releases the resources of many tails and a producer after an outage', async () => {
   const node = await startNode();
   const before = held();
   const client = new FlotillaClient({ hosts: node.address });
@@ -52,7 +52,7 @@ test('many tails and a producer over an outage leave nothing behind when the cli
   await node.start(port);
   assert.equal((await waiting).value?.counter, 5);
   await appended;
-  // None of the attempts that were given up is there beside those that succeeded.
+  // The failed connection attempts must not have left any handles open.
   const again = {
     ...standing,
     sockets: (standing['sockets'] ?? 0) + 2,
@@ -64,7 +64,7 @@ test('many tails and a producer over an outage leave nothing behind when the cli
   await untilReleased(before);
 });
 
-test('a client that is closed in the middle of an outage is gone, and stays so when the node is back', async () => {
+test('a client that is closed during an outage releases everything and does not reconnect', async () => {
   const node = await startNode();
   const client = new FlotillaClient({ hosts: node.address });
   const tails = await startTails(client, 20);
@@ -84,7 +84,7 @@ test('a client that is closed in the middle of an outage is gone, and stays so w
   assert.equal(node.reads.length, reads);
 });
 
-test('the signal of a program has no listener any more, however a read ends', async () => {
+test("a read removes its listener from the caller's signal, however it ends", async () => {
   const node = await startNode();
   const client = new FlotillaClient({ hosts: node.address, connectTimeoutMs: 200 });
   cleanups.push(() => client.close());
@@ -103,7 +103,7 @@ test('the signal of a program has no listener any more, however a read ends', as
   await assert.rejects(client.read({ signal, glob: '/foo**' }).next());
   await assert.rejects(client.namespaces('/foo**', { signal }).next());
   client.tail({ signal });
-  // Only the one of these that was neither read to its end nor left.
+  // Only the read that was started but neither finished nor returned keeps its listener.
   await until('they are gone', () => listeners() === 1);
   await client.close();
   await until('that one is gone with its client', () => listeners() === 0);
@@ -114,16 +114,16 @@ test('the signal of a program has no listener any more, however a read ends', as
   assert.equal(listeners(), 0);
 });
 
-/** A thousand in longer runs: LEAK_ROUNDS=1000. */
+/** Set LEAK_ROUNDS=1000 for a longer run. */
 const ROUNDS = Number(process.env['LEAK_ROUNDS'] ?? 100);
-/** What one call may leave in the heap, on average: less than a client or a connection takes. */
+/** The allowed average heap growth per call. Smaller than a client or a connection. */
 const LEFT_BYTES_MAX = 4096;
 
 const BATCHES = 5000;
-/** For a batch: less than the smallest of the objects that stand for it while it is under way. */
+/** The allowed heap growth per batch. Smaller than any object that tracks an in-flight batch. */
 const BATCH_LEFT_BYTES_MAX = 48;
 
-test('tens of thousands of batches of one producer leave no memory that grows', async () => {
+test('a producer leaks no memory over tens of thousands of batches', async () => {
   const node = await startNode(0);
   const client = new FlotillaClient({ hosts: node.address });
   cleanups.push(() => client.close());
@@ -132,13 +132,13 @@ test('tens of thousands of batches of one producer leave no memory that grows', 
       const calls: Promise<unknown>[] = [];
       for (let batch = 0; batch < LIMITS.clientBatchesInFlight; batch++) {
         calls.push(client.produce({ namespace: '/a', data: 'b' }));
-        // What is produced in one turn is one batch; at times two turns are one.
+        // Events from one event loop iteration form one batch. Occasionally two iterations are merged.
         await turn();
       }
       await Promise.all(calls);
     }
     assert.ok(node.received.length > BATCHES / 2, `${node.received.length} batches`);
-    // The fake's own record of them.
+    // Clears the fake node's records so that they do not count as a leak.
     node.received.length = 0;
     node.log.batches.length = 0;
     node.log.forget();
@@ -155,7 +155,7 @@ test('tens of thousands of batches of one producer leave no memory that grows', 
   assert.ok(left <= BATCH_LEFT_BYTES_MAX, `each batch leaves ${left} bytes`);
 });
 
-test('hundreds of each kind of call leave no handle, and no memory that grows', async () => {
+test('hundreds of calls of each kind leak no handles or memory', async () => {
   const node = await startNode(8);
   node.batchesPerMessage = 1;
   const lasting = new FlotillaClient({ hosts: node.address });
@@ -179,13 +179,13 @@ test('hundreds of each kind of call leave no handle, and no memory that grows', 
     },
     'an event by its id': () => lasting.get('3.1'),
   };
-  // Open the pooled connections, which stay.
+  // Open the pooled connections, which stay open.
   await lasting.get('3.1');
   await drain(lasting.read());
   for (const [what, call] of Object.entries(calls)) {
     const heapAfter = async (count: number): Promise<number> => {
       for (let done = 0; done < count; done += 20) await Promise.all(Array.from({ length: 20 }, call));
-      // The fake's own record of what it was asked.
+      // Clears the fake node's request log so that it does not count as a leak.
       node.reads.length = 0;
       await untilReleased(idle);
       collect();
@@ -194,7 +194,7 @@ test('hundreds of each kind of call leave no handle, and no memory that grows', 
     const idle = held();
     let left = Number.POSITIVE_INFINITY;
     let before = await heapAfter(ROUNDS);
-    // What is held for each call shows every time; code that is compiled meanwhile does not.
+    // A leak shows in every measurement, unlike heap growth from JIT compilation.
     for (let measured = 0; measured < 5 && left > LEFT_BYTES_MAX; measured++) {
       const after = await heapAfter(ROUNDS);
       left = (after - before) / ROUNDS;

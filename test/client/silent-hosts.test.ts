@@ -1,4 +1,4 @@
-/** Hosts that take connections and never say a word, as a node behind a firewall or one that hangs. */
+/** Tests hosts that accept connections but never respond, like a firewalled or hung node. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
@@ -18,7 +18,7 @@ async function addressOf(context: TestContext, server: Server | ReturnType<typeo
   return `127.0.0.1:${address.port}`;
 }
 
-/** One speaks no HTTP/2, the other one speaks it and answers no call. */
+/** Starts two hosts: one never completes the HTTP/2 handshake, and the other never responds to a call. */
 async function silentHosts(context: TestContext): Promise<string[]> {
   return [
     await addressOf(
@@ -29,7 +29,7 @@ async function silentHosts(context: TestContext): Promise<string[]> {
   ];
 }
 
-test('where the first hosts are silent, another one is asked', async (context) => {
+test('calls try the next host if the first ones are unresponsive', async (context) => {
   const { nodes, log } = await cluster(1);
   const hosts = [...(await silentHosts(context)), only(nodes).address];
   only(nodes).onTransfer = () => Promise.resolve({ leaderActorId: 1 });
@@ -51,7 +51,7 @@ test('where the first hosts are silent, another one is asked', async (context) =
   assert.equal(log.batches.length, 2);
 });
 
-test('where all hosts are silent, reads and changes say UNREACHABLE in time', async (context) => {
+test('reads and writes fail with UNREACHABLE if all hosts are unresponsive', async (context) => {
   const hosts = await silentHosts(context);
   const client = new FlotillaClient({ hosts, connectTimeoutMs: 300 });
   context.after(() => client.close());
@@ -66,7 +66,7 @@ test('where all hosts are silent, reads and changes say UNREACHABLE in time', as
   ]);
 });
 
-test('a read gives one node the time for an election, and the next one only the usual time', async (context) => {
+test('a read waits long enough for an election on the first node, and the default time on the next', async (context) => {
   const hosts = await Promise.all([1, 2, 3, 4, 5].map(() => addressOf(context, createHttp2Server())));
   const client = new FlotillaClient({ hosts, connectTimeoutMs: 30_000 });
   context.after(() => client.close());
@@ -74,7 +74,7 @@ test('a read gives one node the time for an election, and the next one only the 
   const enough = new AbortController();
   const onReconnect = ({ message }: Error): void => {
     const [, ms] = /has not answered within (\d+) ms/.exec(message) ?? [];
-    // A connection that a busy machine did not make in time begins the count anew.
+    // Restart the measurement if a connection attempt timed out on a busy machine.
     if (ms === undefined) waitedMs.length = 0;
     else if (waitedMs.push(Number(ms)) === 2) enough.abort();
   };

@@ -1,4 +1,4 @@
-/** A client's first call, to nodes that respond more slowly than the failover timeout. */
+/** Tests a client's first call to nodes that respond more slowly than the failover timeout. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaClient } from '../../src/client/index.js';
@@ -30,7 +30,7 @@ async function proxiesTo(context: TestContext, count: number, slow: (proxy: Link
 }
 
 test('every kind of first call reaches slow hosts within connectTimeoutMs', async (context) => {
-  // Twelve hosts take longer than the timeout to try in turn, and each is too slow for its turn.
+  // Trying twelve hosts one by one exceeds the connect timeout, and each is slower than the failover timeout.
   const hosts = await proxiesTo(context, 12, (proxy) => proxy.delay(1500, 'back'));
   const outcomes = Object.entries(CALLS).map(async ([name, call]) => {
     const client = new FlotillaClient({ hosts, connectTimeoutMs: 9000, timeoutMs: 60_000 });
@@ -43,7 +43,7 @@ test('every kind of first call reaches slow hosts within connectTimeoutMs', asyn
   assert.deepEqual((await Promise.all(outcomes)).flat(), []);
 });
 
-test('every kind of first call to a silent host fails at connectTimeoutMs, and reports that time', async (context) => {
+test('every kind of first call to an unresponsive host fails at connectTimeoutMs and reports that time', async (context) => {
   const hosts = await proxiesTo(context, 1, (proxy) => proxy.cut());
   const publish: Call = (client) => client.publish([{ namespace: '/a' }]);
   await Promise.all(

@@ -31,7 +31,7 @@ test('a snapshot preserves shared references', () => {
   }
 });
 
-test('a state that would change is rejected with the reason', () => {
+test('rejects a state that would not survive a round trip, and gives the reason', () => {
   const cases: [unknown, RegExp][] = [
     [new (class Money {})(), /instance of Money/],
     [() => 1, /a function/],

@@ -1,9 +1,9 @@
-/** Values that are neither text nor bytes are written and read by the client itself. */
+/** Tests the client's encoding and decoding of values other than strings and bytes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
 
-test('a value is written as JSON, or as its content type says, and comes back the same', async () => {
+test('a value round-trips as JSON or in the encoding of its content type', async () => {
   const client = clientOf((await cluster(1)).nodes);
   const order = { customer: 'ann', total: 42 };
   const contentType = 'application/msgpack';
@@ -27,7 +27,7 @@ test('a value is written as JSON, or as its content type says, and comes back th
   ]);
 });
 
-test('data that is not what its content type says is named', async () => {
+test('value() throws UNEXPECTED_EVENT if the data does not match its content type', async () => {
   const client = clientOf((await cluster(1)).nodes);
   await client.produce({ namespace: '/a', data: '{', contentType: 'application/json' });
   for await (const event of client.read()) assert.throws(() => event.value(), code('UNEXPECTED_EVENT'));

@@ -45,7 +45,7 @@ test('batches that lose their shared connection are appended once', async (conte
   assert.equal(log.batches.length, 5);
 });
 
-test('closing a client ends only its calls, and the last one releases the connections', async () => {
+test('closing a client cancels only its own calls, and closing the last one releases the connections', async () => {
   const { nodes } = await cluster(1);
   const before = held();
   const root = clientOf(nodes);
@@ -69,7 +69,7 @@ test('forStream rejects an invalid name', async () => {
     assert.throws(() => client.forStream(name as string), { code: 'INVALID_ARGUMENT', message: /^stream: / });
 });
 
-/** A node that answers nothing for the stream `slow` until `resume` is called. */
+/** Starts a node that does not respond for the stream `slow` until `resume` is called. */
 async function startWithSlowStream(context: TestContext) {
   const { server, address } = await startFixture(context);
   let resume = (): void => undefined;
@@ -113,14 +113,14 @@ async function startWithSlowStream(context: TestContext) {
   return { root, resume, seen };
 }
 
-test('the appends of one turn share a message', async (context) => {
+test('appends from one event loop iteration share a message', async (context) => {
   const { root, seen } = await startWithSlowStream(context);
   const clients = clientsOf(context, root, 30);
   for (let round = 0; round < 2; round++) await Promise.all(clients.map((client) => client.produce(EVENT)));
   assert.equal(seen.requestsPerMessage.at(-1), 30);
 });
 
-test('a stream that takes no batches delays no other, and keeps its order', async (context) => {
+test('a blocked stream does not delay other streams, and keeps its batches in order', async (context) => {
   const { root, resume, seen } = await startWithSlowStream(context);
   await using fast = root.forStream('fast');
   const large = { namespace: '/a', data: randomBytes(400 * 1024) };
@@ -135,11 +135,11 @@ test('a stream that takes no batches delays no other, and keeps its order', asyn
   );
 });
 
-test('unanswered gets of one stream do not hold up those of another', async (context) => {
+test('pending gets on one stream do not block gets on another', async (context) => {
   const { root, resume, seen } = await startWithSlowStream(context);
   await using fast = root.forStream('fast');
   await fast.get(ID);
-  // Without timeouts, nothing but the reserve lets the other stream's gets through.
+  // With timeouts disabled, only the reserved capacity lets the other stream's gets through.
   context.mock.timers.enable({ apis: ['setTimeout'] });
   const slow = Promise.all(Array.from({ length: 600 }, () => root.get(ID)));
   const events = await Promise.all(Array.from({ length: 40 }, () => fast.get(ID)));
@@ -154,7 +154,7 @@ for (const [streams, counts] of [
   [2, [1, 1, 1, 1]],
   [LIMITS.multiplexCrowdedCalls, [1, 3]],
 ] as const)
-  test(`with ${streams} busy streams, four appends take ${counts.length} batches`, async (context) => {
+  test(`with ${streams} busy streams, four appends are sent in ${counts.length} batches`, async (context) => {
     const node = only((await cluster(1)).nodes);
     const hold = deferred<'append'>();
     node.onBatch = () => hold.promise;

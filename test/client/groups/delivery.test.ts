@@ -1,4 +1,4 @@
-/** What a program says of an event that it was given, while it waits for no more than it wants to. */
+/** Tests that the methods of a delivery honor their abort signal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter } from '../../../src/base/index.js';
@@ -7,7 +7,7 @@ import type { CallOptions, Delivery } from '../../../src/client/index.js';
 import { plainEvent } from '../../../src/client/read/event.js';
 import { AS_IT_IS } from '../../../src/client/typed/event-form.js';
 
-/** An event of a leader that does not answer. */
+/** Creates a delivery whose leader never responds. */
 function delivered(sent: string[]): Delivery {
   const silent = (what: string) => () => {
     sent.push(what);
@@ -35,7 +35,7 @@ const ANSWERS: Readonly<Record<string, (delivery: Delivery, options: CallOptions
 };
 
 for (const [name, answer] of Object.entries(ANSWERS))
-  test(`${name} waits no longer than its signal allows, and sends nothing where that is aborted`, async () => {
+  test(`${name} stops waiting when aborted, and sends nothing if already aborted`, async () => {
     const sent: string[] = [];
     const delivery = delivered(sent);
     await assert.rejects(answer(delivery, { signal: AbortSignal.abort() }), { code: 'CANCELLED' });

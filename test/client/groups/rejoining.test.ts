@@ -49,7 +49,7 @@ const EVENT: proto.Event = {
 
 type Consume = Handlers<typeof proto.GroupServiceDefinition>['consume'];
 
-/** A node that has the group, and tells of `members`. Resolves with its address. */
+/** Starts a node that hosts the consumer group and reports `members` as the cluster members. Returns its address. */
 async function serve(context: TestContext, consume: Consume, members = (): string[] => []): Promise<string> {
   const unused = (): Promise<never> => Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
   const server = new RpcServer({ onInternalError: (error) => process.emitWarning(String(error)) });
@@ -90,7 +90,7 @@ function clientOf(context: TestContext, ...hosts: string[]): FlotillaClient {
   return client;
 }
 
-test('a member gets its events by way of a third node when the leader and another are silent', async (context) => {
+test('a consumer receives events through a third node when the leader and another node are unreachable', async (context) => {
   const [leaderPort, deadPort] = await freePorts(2);
   const joins: boolean[] = [];
   const done: number[] = [];
@@ -132,7 +132,7 @@ test('a member gets its events by way of a third node when the leader and anothe
   assert.deepEqual(joins, [true, true, false], 'the leader itself was tried first');
 });
 
-test('a member that joins again asks for the incarnation that it had, and ends where that is gone', async (context) => {
+test('a rejoining consumer requests its previous stream incarnation and fails if it no longer exists', async (context) => {
   const asked: unknown[] = [];
   const address = await serve(context, async (stream, call) => {
     call.sendHeaders();
@@ -152,7 +152,7 @@ test('a member that joins again asks for the incarnation that it had, and ends w
   assert.deepEqual(asked, ['', 'first']);
 });
 
-test('a member that has stayed with one node knows of those that came later', async (context) => {
+test('a consumer that stays connected to one node discovers nodes that join later', async (context) => {
   context.mock.timers.enable({ apis: ['setInterval'] });
   const later = await serve(context, () => Promise.reject(new FlotillaError('NOT_FOUND', 'at the later node')));
   let members: string[] = [];

@@ -23,7 +23,7 @@ test('the client compresses only on request, and only once version 4 is active',
   assert.equal(await compresses(clientOf(nodes), node), false);
 });
 
-test('the client sends plain batches if it cannot learn the version', async () => {
+test('the client sends uncompressed batches if it cannot determine the cluster version', async () => {
   const { nodes } = await cluster(1);
   only(nodes).activeVersion = 4;
   only(nodes).onListMembers = () => {

@@ -1,11 +1,11 @@
-/** A producer that was never opened, and that has no name: its stamps, and what it makes of what nodes answer. */
+/** Tests the client's implicit, unnamed producer: its stamps and its handling of responses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 
-test('a producer registers with its first batch, and says how long ago that was when it sends it again', async () => {
+test('a producer registers with its first batch, and a retry includes the time since the first attempt', async () => {
   const { nodes } = await cluster(1);
   const node = only(nodes);
   node.onBatch = (_packed, position) => (position < 2 ? { failure: { code: 'OUTCOME_UNKNOWN' } } : 'append');
@@ -28,11 +28,11 @@ test('a producer registers with its first batch, and says how long ago that was 
   assert.notEqual(node.received.at(-1)?.stamp.producerId, stamps[0]?.producerId);
 });
 
-test('a batch that came out of turn waits for the one before it', async () => {
+test('a batch that arrives out of sequence is retried after its predecessor', async () => {
   const { nodes, log } = await cluster(1);
   const node = only(nodes);
   const client = clientOf(nodes);
-  // The first is lost on its way to the leader: the node tells it only after the second is refused.
+  // The first batch never reaches the leader. The node reports that only after the second has been rejected.
   const hold = deferred<Verdict>();
   node.onBatch = (_packed, position) => (position === 0 ? hold.promise : 'append');
   const first = client.produce({ namespace: '/a', data: '1' });
@@ -44,7 +44,7 @@ test('a batch that came out of turn waits for the one before it', async () => {
   assert.deepEqual(log.texts(), ['1', '2']);
 });
 
-test('a producer that the stream has forgotten goes on as another; only what is in doubt is unknown', async () => {
+test('an expired producer continues with a new id, and only in-doubt batches fail with OUTCOME_UNKNOWN', async () => {
   const { nodes, log } = await cluster(1);
   const node = only(nodes);
   const client = clientOf(nodes);

@@ -20,7 +20,10 @@ function batchesOf(calls: readonly PendingCall[]): Batch[] {
   return batches;
 }
 
-/** `log`: the namespace of each event, from counter 1 on. Throws where a stream would not take the conditions. */
+/**
+ * Whether the conditions hold for `log`, which lists each event's namespace from counter 1. Throws if a stream would
+ * reject the conditions as invalid.
+ */
 function hold(conditions: readonly ConditionTerms[], log: readonly string[]): boolean {
   return compileConditions(conditions).every(
     ({ namespaces, afterCounter }) => !log.slice(afterCounter).some((name) => namespaces.matches(name)),
@@ -44,7 +47,7 @@ const anyCall = fc.tuple(
   fc.array(anyCondition, { minLength: 1, maxLength: 2 }),
 );
 
-test('calls that travel together fare as if each had been decided at the place of its own events', () => {
+test('batched conditional calls have the same outcomes as if each were evaluated separately, in order', () => {
   const before = fc.array(anyName, { minLength: 3, maxLength: 3 });
   const property = fc.property(before, fc.array(anyCall, { maxLength: 40, size: 'max' }), (log, terms) => {
     const calls = terms.map(([namespaces, conditions], at) =>
@@ -72,7 +75,7 @@ test('calls that travel together fare as if each had been decided at the place o
   fc.assert(property, { numRuns: 200 });
 });
 
-test('claims of names share a batch as far as its conditions go, but not with one that asks about the system', () => {
+test('unique-name claims share a batch up to the condition limit, but not with a system namespace condition', () => {
   const claims = Array.from({ length: 300 }, (_, at) => callOf([`/n/${at}`], [{ globs: [`/n/${at}`] }]));
   const batches = batchesOf([...claims, callOf(['/n/x'], [{ globs: ['/n/x', '/$dead/n/299'] }])]);
   assert.deepEqual(
@@ -81,7 +84,7 @@ test('claims of names share a batch as far as its conditions go, but not with on
   );
 });
 
-test('the parts of a batch that was refused are sent for the first time, and so use up no producers', () => {
+test('the parts of a rejected batch count as first attempts, so they need no new producer ids', () => {
   const pending = new PendingBatches({ callsPerBatch: 2, onEmpty: () => undefined });
   const numbering = new IndependentNumbering();
   for (const name of ['/a', '/b']) pending.add(callOf([name], [{ globs: [name] }]));

@@ -23,7 +23,7 @@ class FakeLink implements ProduceLink {
   }
 }
 
-/** A keeper whose connections stand, and whose time passes, when the test says so. */
+/** Wraps a producer connection so that the test controls its timers and the outcome of each connection attempt. */
 class Scene {
   readonly dialled: {
     readonly address: string;
@@ -56,7 +56,7 @@ class Scene {
     return this.dialled.map(({ address }) => address);
   }
 
-  /** A connection attempt succeeds, the latest where nothing else is said. */
+  /** Completes a connection attempt, by default the latest. */
   async stands(attempt = -1): Promise<FakeLink> {
     const { address, stand } = present(this.dialled.at(attempt), 'something was dialled');
     const link = new FakeLink(address);
@@ -65,7 +65,7 @@ class Scene {
     return link;
   }
 
-  /** The latest connection attempt fails. */
+  /** Fails the latest connection attempt. */
   async fails(): Promise<void> {
     present(this.dialled.at(-1), 'something was dialled').fail(REFUSED);
     for (let turn = 0; turn < 5; turn++) await Promise.resolve();
@@ -80,7 +80,7 @@ class Scene {
   }
 }
 
-test('a node that refuses is left for the next at once, and with patience after that', async (context) => {
+test('fails over immediately after the first rejection, and backs off after the second', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
   const first = await scene.opened();
   scene.keeper.leave(first, REFUSED);
@@ -96,7 +96,7 @@ test('a node that refuses is left for the next at once, and with patience after 
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
-test('the only node there is gets its pause', async (context) => {
+test('backs off before reconnecting to the only host', async (context) => {
   const scene = new Scene(context, 'a:1');
   const link = await scene.opened();
   scene.keeper.lost(link, REFUSED);
@@ -107,7 +107,7 @@ test('the only node there is gets its pause', async (context) => {
 });
 
 for (const state of ['drains', 'pauses', 'connects elsewhere'] as const) {
-  test(`its node refuses while the leader's link opens, and it ${state}: it goes to the leader`, async (context) => {
+  test(`switches to the leader if its node rejects a batch during the dial and the client ${state}`, async (context) => {
     const scene = new Scene(context, 'a:1', 'c:1', 'b:1');
     const link = await scene.opened();
     scene.keeper.leaderKnown(link, 'b:1');
@@ -127,7 +127,7 @@ for (const state of ['drains', 'pauses', 'connects elsewhere'] as const) {
   });
 }
 
-test('its node is lost while it changes over: the link that stands already is taken', async (context) => {
+test('uses the open link to the leader if its node is lost during the switch', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -137,7 +137,7 @@ test('its node is lost while it changes over: the link that stands already is ta
   assert.equal(scene.keeper.open, leader);
 });
 
-test('the leader is replaced while it changes over to it: it goes to the next one', async (context) => {
+test('connects to the new leader if the leader changes during the switch', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -148,7 +148,7 @@ test('the leader is replaced while it changes over to it: it goes to the next on
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
-test('its node is silent, and may have waited for the leader: a third one is asked before that', async (context) => {
+test('tries a third node before an unreachable leader that its unresponsive node may have been waiting for', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -158,7 +158,7 @@ test('its node is silent, and may have waited for the leader: a third one is ask
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
-test('a leader that was just replaced may be cut off: another node is asked before it', async (context) => {
+test('tries another node before a recently deposed leader, which may be partitioned', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1', 'd:1');
   const first = await scene.opened();
   for (const leader of ['b:1', 'd:1']) scene.keeper.leaderKnown(first, leader);
@@ -167,7 +167,7 @@ test('a leader that was just replaced may be cut off: another node is asked befo
   assert.equal(scene.addresses.at(-1), 'c:1');
 });
 
-test('a leader that could not be reached is not tried again, until it leads anew', async (context) => {
+test('does not redial an unreachable leader until it is elected again', async (context) => {
   const scene = new Scene(context, 'a:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -179,7 +179,7 @@ test('a leader that could not be reached is not tried again, until it leads anew
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'b:1']);
 });
 
-test('its follower becomes the leader: it stays there, and does not go over to the leader before', async (context) => {
+test('stays on a follower that becomes the leader instead of switching to the previous leader', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -191,7 +191,7 @@ test('its follower becomes the leader: it stays there, and does not go over to t
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1', 'a:1']);
 });
 
-test('the leader changes while the link to it opens: the next one is followed', async (context) => {
+test('dials the new leader if the leader changes during a dial', async (context) => {
   const scene = new Scene(context, 'a:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -200,7 +200,7 @@ test('the leader changes while the link to it opens: the next one is followed', 
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
-test('a leader that was silent is followed again in time, though no node names it anew', async (context) => {
+test('eventually returns to a leader that was unresponsive, even without a new leader hint', async (context) => {
   let nowMs = 0;
   context.mock.method(performance, 'now', () => nowMs);
   const scene = new Scene(context, 'a:1', 'b:1');
@@ -221,7 +221,7 @@ test('a leader that was silent is followed again in time, though no node names i
   assert.equal(scene.keeper.open, back);
 });
 
-test('answers get more time where only batches that were sent again are answered in time', (context) => {
+test('extends the response timeout if only retried batches are acknowledged in time', (context) => {
   const timeAfter = (wasSentBefore: boolean): number => {
     const { keeper } = new Scene(context, 'a:1', 'b:1');
     for (const address of ['a:1', 'b:1']) {

@@ -1,6 +1,6 @@
 /**
- * What a named producer makes of what nodes answer: nothing is told to be absent that may be there, and no number is
- * used twice.
+ * Tests how a named producer handles responses. It must never report a batch as not appended if it may have been, and
+ * never use a sequence number twice.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -18,11 +18,11 @@ const HOLDS_BACK: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'NO_LEADER',
 interface Fixture {
   readonly client: FlotillaClient;
   readonly producer: Producer;
-  /** Sequences and sizes of the batches that came, in order. */
+  /** The batches received, in order, as `sequence:count`. */
   readonly came: string[];
-  /** Their checksums. */
+  /** The checksums of the batches received. */
   readonly checksums: (number | undefined)[];
-  /** What the next batches are told; those behind are acknowledged. */
+  /** Scripted responses for the next batches. Later batches are acknowledged. */
   readonly answers: (ErrorCode | Promise<void>)[];
 }
 
@@ -42,7 +42,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
     const entry = { term: 1, logIndex: 2, replicas: 0, incarnation: INCARNATION };
     return { $case: 'receipt', value: { firstId, lastId: '', count: packed?.count ?? 0, deadLetters: [], ...entry } };
   };
-  // As a node does it: behind one that may go in later, no other is taken in.
+  // Like a real node, rejects every batch that follows a retryable failure.
   const produce: Handlers<typeof proto.EventServiceDefinition>['produce'] = async (stream, call) => {
     call.sendHeaders();
     let refusal: proto.ProduceResponse['outcome'];
@@ -64,7 +64,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
 
 const events = (count: number): { namespace: string }[] => Array.from({ length: count }, () => ({ namespace: '/n' }));
 
-test('goes on behind the last batch of its name, and sends each again until it is answered', async (context) => {
+test('resumes after its last sequence number and retries each batch until it is acknowledged', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   assert.equal(producer.lastSequence, 4);
   answers.push('OUTCOME_UNKNOWN', 'NO_LEADER', 'TOO_MANY_REQUESTS');
@@ -73,7 +73,7 @@ test('goes on behind the last batch of its name, and sends each again until it i
   assert.deepEqual(came, ['5:1', '5:1', '5:1', '5:1', '6:2']);
 });
 
-test('a refusal of a batch that may be there leaves it unknown, also when it is appended again', async (context) => {
+test('reports OUTCOME_UNKNOWN if an in-doubt batch is rejected, even when it is appended again', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_FENCED', 'PRODUCER_FENCED', 'PRODUCER_FENCED');
   await assert.rejects(producer.append(events(1)), { code: 'OUTCOME_UNKNOWN', message: /batch 5.*PRODUCER_FENCED/ });
@@ -82,7 +82,7 @@ test('a refusal of a batch that may be there leaves it unknown, also when it is 
   assert.deepEqual(came, ['5:1', '5:1', '5:1', '5:2']);
 });
 
-test('what was sent behind an unknown outcome is unknown, too; the same events settle it', async (context) => {
+test('batches sent after an unknown outcome are also unknown, until the same events are appended again', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED');
   const [one, two] = await Promise.allSettled([producer.append(events(1)), producer.append(events(2))]);
@@ -110,7 +110,7 @@ test('with tracing, calls that are repeated after an unknown outcome send the sa
   assert.deepEqual(checksums, [five, five, six, five, six, seven]);
 });
 
-test('many batches are under way at once', async (context) => {
+test('delivers many concurrent appends in sequence order', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   let release: () => void = () => undefined;
   answers.push(
@@ -127,7 +127,7 @@ test('many batches are under way at once', async (context) => {
   );
 });
 
-test('other events take the number of events that are not there, and the next one where they are', async (context) => {
+test('different events reuse the sequence number of an in-doubt batch only if it was not appended', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED', 'SEQUENCE_REUSED');
   await assert.rejects(producer.append(events(1)), { code: 'OUTCOME_UNKNOWN' });
@@ -140,7 +140,7 @@ test('other events take the number of events that are not there, and the next on
   assert.deepEqual(came, ['5:1', '5:1', '5:2', '6:2', '7:3', '7:3', '7:4']);
 });
 
-test('a refusal of what was never in doubt is passed on, and keeps no number', async (context) => {
+test('reports the rejection of a batch that was never in doubt, and reuses its sequence number', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('MESSAGE_TOO_LARGE');
   await assert.rejects(producer.append(events(1)), { code: 'MESSAGE_TOO_LARGE' });
@@ -148,7 +148,7 @@ test('a refusal of what was never in doubt is passed on, and keeps no number', a
   assert.deepEqual(came, ['5:1', '5:2']);
 });
 
-test('at its deadline a call that no node took is not appended; else its outcome is unknown', async (context) => {
+test('a timeout reports the last rejection, or OUTCOME_UNKNOWN if an attempt may have succeeded', async (context) => {
   const { producer, answers } = await startProducer(context, 1000);
   answers.push(...Array.from({ length: 50 }, () => 'NO_LEADER' as const));
   await assert.rejects(producer.append(events(1)), { code: 'NO_LEADER' });
@@ -156,7 +156,7 @@ test('at its deadline a call that no node took is not appended; else its outcome
   await assert.rejects(producer.append(events(1)), { code: 'OUTCOME_UNKNOWN' });
 });
 
-test('events are taken as they are at the call; what makes no batch is refused there', async (context) => {
+test('append copies its events when called, and rejects an empty or invalid batch', async (context) => {
   const { producer, came } = await startProducer(context);
   const batch = events(1);
   const [first, second] = [producer.append(batch), producer.append(batch)];
@@ -167,7 +167,7 @@ test('events are taken as they are at the call; what makes no batch is refused t
   await assert.rejects(producer.append([{ namespace: ' ' }]), { code: 'INVALID_ARGUMENT', message: /namespace/ });
 });
 
-test('closing waits for what was appended; the client closes those that are open', async (context) => {
+test('closing the client waits for pending appends and closes its open producers', async (context) => {
   const { client, producer, came, answers } = await startProducer(context);
   answers.push('NO_LEADER');
   const calls = [producer.append(events(1)), producer.append(events(2))];
@@ -178,7 +178,7 @@ test('closing waits for what was appended; the client closes those that are open
   await assert.rejects(client.openProducer('m'), { code: 'CANCELLED' });
 });
 
-test('a batch behind a refused one moves up, whatever it is told itself', async (context) => {
+test('a batch that follows a rejected one takes over its sequence number, regardless of its own response', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('MESSAGE_TOO_LARGE', 'TOO_MANY_REQUESTS');
   const [refused, second] = [producer.append(events(1)), producer.append(events(2))];
@@ -187,7 +187,7 @@ test('a batch behind a refused one moves up, whatever it is told itself', async 
   assert.deepEqual(came, ['5:1', '6:2', '5:2', '6:3', '7:4']);
 });
 
-test('opening stays unknown where its answer was lost and no later attempt gets through', async (context) => {
+test('openProducer fails with OUTCOME_UNKNOWN if a response was lost and the retry is rejected', async (context) => {
   let attempts = 0;
   const openProducer = (): Promise<never> =>
     Promise.reject(new FlotillaError(attempts++ === 0 ? 'OUTCOME_UNKNOWN' : 'PERMISSION_DENIED', 'told to'));
@@ -197,7 +197,7 @@ test('opening stays unknown where its answer was lost and no later attempt gets 
   assert.equal(attempts, 2);
 });
 
-test('a closed client takes no append with a condition either', async (context) => {
+test('a closed client rejects conditional appends', async (context) => {
   const { client } = await startProducer(context);
   await client.close();
   await assert.rejects(client.append(events(1), { expectNone: '/n' }), { code: 'CANCELLED' });

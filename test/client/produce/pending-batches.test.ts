@@ -13,7 +13,7 @@ function pendingWith(deadlineMs: number): { pending: PendingBatches; call: Pendi
   return { pending, call };
 }
 
-/** Sends the next batch and has it refused: certainly not proposed. */
+/** Sends the next batch and simulates a definite rejection. Returns false if no batch could be sent. */
 function refuse(pending: PendingBatches, nowMs: number): boolean {
   const batch = pending.sendNext(nowMs, ANSWER_MS);
   if (batch === undefined) return false;
@@ -21,7 +21,7 @@ function refuse(pending: PendingBatches, nowMs: number): boolean {
   return true;
 }
 
-test('what was refused is sent again only while there is time for the answer', () => {
+test('a rejected batch is retried only while there is enough time for a response', () => {
   const { pending, call } = pendingWith(1000);
   assert.ok(refuse(pending, 0));
   assert.ok(refuse(pending, 899));
@@ -35,7 +35,7 @@ test('what was refused is sent again only while there is time for the answer', (
   assert.deepEqual(outcomes, [false]);
 });
 
-test('a first attempt, and one after an unknown outcome, may be late', () => {
+test('a first attempt, or a retry after an unknown outcome, may be sent close to the deadline', () => {
   const { pending } = pendingWith(1000);
   const first = pending.sendNext(950, ANSWER_MS);
   assert.ok(first !== undefined);
@@ -44,7 +44,7 @@ test('a first attempt, and one after an unknown outcome, may be late', () => {
   assert.ok(pending.sendNext(990, ANSWER_MS) !== undefined);
 });
 
-test('what all its callers have given up on does not hold up what comes after it', () => {
+test('a batch whose calls have all expired does not block later batches', () => {
   const { pending, call } = pendingWith(1000);
   assert.ok(refuse(pending, 0));
   call.promise.catch(() => undefined);
@@ -54,7 +54,7 @@ test('what all its callers have given up on does not hold up what comes after it
   assert.deepEqual(pending.sendNext(1001, ANSWER_MS)?.waitingCalls, [later]);
 });
 
-test('calls beyond the hard bound are refused with TOO_MANY_REQUESTS, and taken again when others are answered', () => {
+test('rejects calls above the hard limit with TOO_MANY_REQUESTS until others complete', () => {
   const pending = new PendingBatches({ callsPerBatch: 10, onEmpty: () => undefined });
   const big = new PendingCall([], LIMITS.clientPendingBytes, 0);
   pending.add(big);
@@ -69,7 +69,7 @@ test('calls beyond the hard bound are refused with TOO_MANY_REQUESTS, and taken 
   assert.equal(pending.isEmpty, false);
 });
 
-test('a call is settled once: the second answer does not count', async () => {
+test('a call settles once and ignores a second result', async () => {
   const call = new PendingCall([], 1, 0);
   assert.equal(call.settle(new FlotillaError('OUTCOME_UNKNOWN', 'first')), true);
   assert.equal(call.settle(new FlotillaError('NO_LEADER', 'second')), false);

@@ -9,7 +9,7 @@ import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.
 import type { Verdict } from '../../support/fakes/fake-node.js';
 import { until } from '../../support/until.js';
 
-test('produce resolves with a receipt of the id, the entry and the incarnation', async () => {
+test('produce resolves with a receipt that contains the id, the log position and the incarnation', async () => {
   const { nodes, log } = await cluster(1);
   const receipt = await clientOf(nodes).produce({ namespace: '/food/breakfast/eggs', data: 'I made some eggs' });
   assert.equal(receipt.id, '0000000000000000000100001');
@@ -28,7 +28,7 @@ test('a serialized or logged receipt shows its ids', async () => {
   assert.match(inspect(receipt), /lastId: '0000000000000000000200001'/);
 });
 
-test('calls of one turn travel in one batch, and each gets its own ids', async () => {
+test('calls from one event loop iteration share a batch, and each gets its own ids', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const receipts = await Promise.all([
@@ -51,7 +51,7 @@ test('calls of one turn travel in one batch, and each gets its own ids', async (
   assert.deepEqual(log.texts(), ['1', '2', '3', '']);
 });
 
-test('what is produced while the window is full waits and goes into the next batch', async () => {
+test('events produced while the window is full are combined into the next batch', async () => {
   const { nodes, log } = await cluster(1);
   const node = only(nodes);
   const client = clientOf(nodes);
@@ -64,7 +64,7 @@ test('what is produced while the window is full waits and goes into the next bat
   const calls: Promise<unknown>[] = [];
   for (let call = 0; call < LIMITS.clientBatchesInFlight; call++) {
     calls.push(client.produce({ namespace: '/a', data: `first ${call}` }));
-    // Each in a turn of its own.
+    // Makes each call in a separate event loop iteration.
     await new Promise((resolve) => setImmediate(resolve));
     while (node.received.length <= call) await new Promise((resolve) => setImmediate(resolve));
   }
@@ -81,7 +81,7 @@ test('what is produced while the window is full waits and goes into the next bat
   assert.equal(log.texts().at(-1), 'then 99');
 });
 
-test('a batch closes at its size, and an append is never split', async () => {
+test('a batch is closed at the size limit, and an append is never split', async () => {
   const { nodes } = await cluster(1);
   const client = clientOf(nodes);
   const data = new Uint8Array(100 * 1024);
@@ -98,7 +98,7 @@ test('a batch closes at its size, and an append is never split', async () => {
   );
 });
 
-test('a refused batch is sent again, in order, before what was behind it', async () => {
+test('a rejected batch is retried before later batches, preserving order', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   only(nodes).onBatch = (_packed, position) =>
@@ -120,7 +120,7 @@ test('a refused batch is sent again, in order, before what was behind it', async
   );
 });
 
-test('when the node dies, it goes on with another; what was unanswered is sent again, and is there once', async () => {
+test('fails over when its node dies and resends unacknowledged batches without duplicates', async () => {
   const { nodes, log } = await cluster(3);
   const client = clientOf(nodes);
   const [first] = nodes;
@@ -138,7 +138,7 @@ test('when the node dies, it goes on with another; what was unanswered is sent a
   assert.deepEqual(log.texts(), ['0', '1', '2', '3', '4']);
 });
 
-test('a final refusal of one call spares the others of its batch', async () => {
+test('a permanent rejection of one call does not fail the other calls in its batch', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   only(nodes).onBatch = (packed) =>
@@ -154,7 +154,7 @@ test('a final refusal of one call spares the others of its batch', async () => {
   assert.deepEqual(log.texts(), ['good', 'fine']);
 });
 
-test('a call whose event a refusal names is alone at once, and the others travel on together', async () => {
+test('isolates the call that a rejection names, and keeps the other calls batched', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   only(nodes).onBatch = ({ body }) => {
@@ -179,17 +179,17 @@ test('a call whose event a refusal names is alone at once, and the others travel
     results.map((_, call) => isBad(call)),
   );
   assert.equal(log.texts().length, 2 * 495);
-  // All together, and then four for each: what was before it, itself, what is behind it, and that once more.
+  // One initial batch, then four per invalid call: the earlier calls, the call itself, and the later calls twice.
   assert.ok(only(nodes).received.length <= 1 + 5 * 4, `${only(nodes).received.length} batches`);
 });
 
-test('a stream that is refused as a whole rejects its calls with that code', async () => {
+test('calls fail with the code of an error that ends the produce stream', async () => {
   const { nodes } = await cluster(1);
   only(nodes).onBatch = () => ({ end: new FlotillaError('NOT_FOUND', 'stream "x": there is none') });
   await assert.rejects(clientOf(nodes).produce({ namespace: '/a' }), code('NOT_FOUND'));
 });
 
-test('the deadline is UNREACHABLE or NO_LEADER where nothing can be appended, else OUTCOME_UNKNOWN', async () => {
+test('a timeout reports UNREACHABLE or NO_LEADER if nothing was appended, otherwise OUTCOME_UNKNOWN', async () => {
   const { nodes } = await cluster(1);
   const node = only(nodes);
   const client = clientOf(nodes, { timeoutMs: 1000 });
@@ -205,15 +205,15 @@ test('the deadline is UNREACHABLE or NO_LEADER where nothing can be appended, el
   await assert.rejects(client.produce({ namespace: '/a' }), code('UNREACHABLE'));
 });
 
-test('where nothing listens at all, UNREACHABLE comes after the connect time-out', { timeout: 60_000 }, async () => {
+test('fails with UNREACHABLE after the connect timeout if no node is listening', { timeout: 60_000 }, async () => {
   const { nodes } = await cluster(1);
   await only(nodes).kill();
-  // The test would time out long before the deadline of the call.
+  // The test would time out long before the call's deadline.
   const client = clientOf(nodes, { connectTimeoutMs: 200, timeoutMs: 600_000 });
   await assert.rejects(client.produce({ namespace: '/a' }), code('UNREACHABLE'));
 });
 
-test('it follows the leader once what is in flight is answered, and stays where that is not reachable', async () => {
+test('switches to the leader after in-flight batches complete, unless the leader is unreachable', async () => {
   const { nodes, log } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
@@ -231,7 +231,7 @@ test('it follows the leader once what is in flight is answered, and stays where 
   assert.equal(first.received.length, received + 20);
 });
 
-test('where its node knows no leader it listens, and goes to the leader that it is told of', async () => {
+test('waits for a leader announcement after NO_LEADER, then connects to that leader', async () => {
   const { nodes } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
@@ -244,7 +244,7 @@ test('where its node knows no leader it listens, and goes to the leader that it 
   assert.equal((await call).eventId.actor, 2);
 });
 
-test('a leader that is handing over is listened to, and one that tells nothing is asked again', async () => {
+test('retries a leader that is transferring leadership if it announces no successor', async () => {
   const { nodes } = await cluster(1);
   const node = only(nodes);
   node.onBatch = (_packed, position) =>
@@ -253,7 +253,7 @@ test('a leader that is handing over is listened to, and one that tells nothing i
   assert.equal(node.received.length, 3);
 });
 
-test('followLeader false stays with its node while that answers', async () => {
+test('with followLeader false, stays on its node as long as the node responds', async () => {
   const { nodes } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
@@ -265,7 +265,7 @@ test('followLeader false stays with its node while that answers', async () => {
   assert.equal(second.received.length, 0);
 });
 
-test('members are learned from the node at hand, and taken when it dies', async () => {
+test('discovers members from the current node and fails over to them when it dies', async () => {
   const { nodes } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
@@ -277,7 +277,7 @@ test('members are learned from the node at hand, and taken when it dies', async 
   assert.equal((await client.produce({ namespace: '/a' })).eventId.actor, 2);
 });
 
-test('members are learned from a node that takes no batches', async () => {
+test('discovers members from a node that rejects every batch', async () => {
   const { nodes } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
@@ -286,7 +286,7 @@ test('members are learned from a node that takes no batches', async () => {
   assert.equal((await clientOf([first]).produce({ namespace: '/a' })).eventId.actor, 2);
 });
 
-test('it says when as much waits as should', async () => {
+test('signals backpressure through writable and drained() when the buffer is full', async () => {
   const { nodes } = await cluster(1);
   const hold = deferred<Verdict>();
   only(nodes).onBatch = () => hold.promise;
@@ -307,7 +307,7 @@ test('it says when as much waits as should', async () => {
   await Promise.all(calls);
 });
 
-test('bad events are refused at once, with the field', async () => {
+test('rejects invalid events before sending them, and names the field', async () => {
   const { nodes } = await cluster(1);
   const client = clientOf(nodes);
   const refused = (message: RegExp) => (error: unknown) =>
@@ -343,11 +343,11 @@ test('bad events are refused at once, with the field', async () => {
   assert.throws(() => new FlotillaClient({ hosts: 'localhost:70000' }), refused(/port/));
   assert.throws(() => new FlotillaClient({ stream: 'no such/name' }), refused(/stream/));
   assert.equal(only(nodes).received.length, 0);
-  // How large an event may be is for the node to say, up to there.
+  // Below the absolute maximum, the node enforces the event size limit.
   await client.produce({ namespace: '/a', data: new Uint8Array(LIMITS.eventDataBytes + 1) });
 });
 
-test('close waits for what was produced, and refuses what comes later', async () => {
+test('close waits for pending events and rejects later calls', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const calls = [client.produce({ namespace: '/a', data: '1' }), client.produce({ namespace: '/a', data: '2' })];
@@ -357,11 +357,11 @@ test('close waits for what was produced, and refuses what comes later', async ()
   await assert.rejects(client.produce({ namespace: '/a' }), code('CANCELLED'));
 });
 
-test('members that the produce stream names are taken when its node dies at once', async () => {
+test('fails over to members announced on the produce stream if its node dies immediately', async () => {
   const { nodes } = await cluster(2);
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
-  // The node does not answer which the members are: only the stream has told.
+  // The node's member list is empty, so only the produce stream announces the members.
   first.leader = { actorId: 1, address: first.address, members: [first.address, second.address] };
   const client = clientOf([first]);
   await client.produce({ namespace: '/a' });

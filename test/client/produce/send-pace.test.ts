@@ -4,12 +4,12 @@ import { FlotillaError } from '../../../src/base/index.js';
 import { SendPace } from '../../../src/client/produce/send-pace.js';
 import { AppendWindow } from '../../../src/service/produce/append-window.js';
 
-test('nothing more is sent while answers have stalled', () => {
+test('shrinks the window to one batch while responses are stalled', () => {
   const pace = new SendPace(16, 30_000);
   assert.deepEqual([pace.window(0, 500), pace.window(0, 1500), pace.window(undefined, 1500)], [16, 1, 16]);
 });
 
-test("a node's overload slows the producer down until answers are fast again, and a rate limit does not", () => {
+test('node overload, but not a rate limit, slows the producer until responses are fast again', () => {
   const pace = new SendPace(16, 30_000);
   const state = (nowMs: number): number[] => [pace.window(undefined, nowMs), pace.overdueMs(1200, nowMs)];
   pace.refused(new FlotillaError('TOO_MANY_REQUESTS', 'rate limit'), 0);

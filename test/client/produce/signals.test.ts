@@ -1,4 +1,6 @@
-/** Callers that stop waiting: they hear whether their events may be in the stream, and hold up nobody else. */
+/**
+ * Tests aborted produce calls: they report whether their events may have been appended, and do not block other calls.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -7,7 +9,7 @@ import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 
-test('what was sent is unknown; the others of its batch, and what comes behind, have their receipts', async () => {
+test('aborting a sent call reports OUTCOME_UNKNOWN, and other calls still get their receipts', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const verdict = deferred<Verdict>();
@@ -24,7 +26,7 @@ test('what was sent is unknown; the others of its batch, and what comes behind, 
   assert.deepEqual(log.texts(), ['stopped', 'beside', 'behind']);
 });
 
-test('what was refused before is not sent again for a caller that has gone', async () => {
+test('an aborted call is left out when its rejected batch is retried', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const verdict = deferred<Verdict>();
@@ -40,7 +42,7 @@ test('what was refused before is not sent again for a caller that has gone', asy
   assert.deepEqual(log.texts(), ['beside']);
 });
 
-test('what waits to be sent is not appended', async () => {
+test('a call that is aborted before it is sent is not appended', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const verdict = deferred<Verdict>();
@@ -64,7 +66,7 @@ test('what waits to be sent is not appended', async () => {
   assert.deepEqual(new Set(log.texts()), new Set(['sent', 'last']));
 });
 
-test('what comes behind a call that was given up does not overtake what was sent before it', async () => {
+test('a call that follows an aborted one does not overtake earlier calls', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   const verdict = deferred<Verdict>();

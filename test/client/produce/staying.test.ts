@@ -1,4 +1,4 @@
-/** Where a producer goes when a leader is cut off from the other nodes, and where it stays. */
+/** Tests which node a producer uses when the leader is partitioned from the other nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import type { FakeNode, Verdict } from '../../support/fakes/fake-node.js';
 
 const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
 
-test('a leader that loses its place while it owes an answer is not asked again', async () => {
+test('a producer does not retry a leader that is deposed while a response is pending', async () => {
   const { nodes } = await cluster(2);
   const first = only(nodes);
   first.leader = { actorId: 1, address: first.address, members: [] };
@@ -18,7 +18,7 @@ test('a leader that loses its place while it owes an answer is not asked again',
   assert.equal(receipt.eventId.actor, 2);
 });
 
-/** The first of two nodes leads, and says so while a batch waits: so many times, and then comes the verdict. */
+/** Starts two nodes. The first is the leader, and sends `notices` busy notices for each batch before its verdict. */
 async function busyLeader(notices: number, verdict: Verdict): Promise<FakeNode[]> {
   const { nodes } = await cluster(2);
   const first = only(nodes);
@@ -34,7 +34,7 @@ async function busyLeader(notices: number, verdict: Verdict): Promise<FakeNode[]
   return nodes;
 }
 
-test('a producer waits for a leader that says that it is busy, and sends nothing twice', async () => {
+test('a producer waits for a leader that reports that it is busy, and sends nothing twice', async () => {
   const nodes = await busyLeader(8, 'append');
   await clientOf(nodes).produce({ namespace: '/a' });
   assert.deepEqual(
@@ -43,12 +43,12 @@ test('a producer waits for a leader that says that it is busy, and sends nothing
   );
 });
 
-test('a producer leaves a busy leader that falls silent', async () => {
+test('a producer leaves a busy leader that stops responding', async () => {
   const receipt = await clientOf(await busyLeader(1, 'ignore')).produce({ namespace: '/a' });
   assert.equal(receipt.eventId.actor, 2);
 });
 
-test('a busy leader that loses its place is not asked again either', async () => {
+test('a producer does not retry a busy leader that is deposed', async () => {
   const nodes = await busyLeader(3, { failure: { code: 'NOT_LEADER' } });
   await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
   assert.deepEqual(
@@ -57,7 +57,7 @@ test('a busy leader that loses its place is not asked again either', async () =>
   );
 });
 
-test('a node that knows no leader is left for one that takes batches, however many others refuse', async () => {
+test('a producer skips nodes without a leader until one accepts the batch', async () => {
   const { nodes } = await cluster(3);
   for (const node of nodes.slice(0, 2)) node.onBatch = () => NO_LEADER;
   const receipt = await clientOf(nodes, { followLeader: false }).produce({ namespace: '/a' });
@@ -65,7 +65,7 @@ test('a node that knows no leader is left for one that takes batches, however ma
   assert.equal(nodes[1]?.received.length, 1);
 });
 
-test('where no node knows a leader, the producer is back with its own when one is elected', async () => {
+test('if no node has a leader, a producer returns to its original node after the election', async () => {
   const { nodes } = await cluster(3);
   let isElected = false;
   for (const node of nodes)
@@ -78,7 +78,7 @@ test('where no node knows a leader, the producer is back with its own when one i
   assert.equal(receipt.eventId.actor, 1);
 });
 
-test('a producer does not go over to the leader that its silent follower has waited for', async () => {
+test('a producer does not switch to the leader that its unresponsive follower was waiting for', async () => {
   const { nodes } = await cluster(3);
   const [follower, leader] = nodes;
   assert.ok(follower !== undefined && leader !== undefined);
@@ -89,7 +89,7 @@ test('a producer does not go over to the leader that its silent follower has wai
 });
 
 for (const verdict of ['ignore', { failure: { code: 'OUTCOME_UNKNOWN' } }] as const)
-  test(`a follower succeeds its leader and ${verdict === 'ignore' ? 'says no more' : 'lacks an outcome'}`, async () => {
+  test(`stays on a follower that becomes leader and ${verdict === 'ignore' ? 'says no more' : 'lacks an outcome'}`, async () => {
     const { nodes } = await cluster(3);
     const [follower, former] = nodes;
     assert.ok(follower !== undefined && former !== undefined);

@@ -15,7 +15,7 @@ const eventOf = (data: string): Event =>
     metadata: undefined,
   });
 
-test('a leading U+FEFF is part of the text, and passed over before JSON', () => {
+test('text() keeps a leading U+FEFF, and json() skips it', () => {
   for (const text of ['\ufeff', '\ufeffbom', '\ufeff\ufeff', 'a\ufeff']) assert.equal(eventOf(text).text(), text);
   assert.deepEqual(eventOf('\ufeff{"b":1}').json(), { b: 1 });
 });

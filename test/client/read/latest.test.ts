@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { contextOf } from '../../../src/client/client-options.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 
-test('a tail with latest resumes with it until it has caught up, and then after the end of that attempt', () => {
+test("a `latest` tail restarts until it has caught up, and then resumes after that attempt's end id", () => {
   const read = new EventRead(contextOf({}), { latest: true, tail: true });
   const start = (endId: string): unknown =>
     read.take(

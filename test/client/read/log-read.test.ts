@@ -8,10 +8,10 @@ import { encodeCheckpoint, proto } from '../../../src/wire/index.js';
 import { StreamLog } from '../../offline/backup-fixture.js';
 
 type Sink = ServerStream<proto.ReadLogResponse>;
-/** What a node does with a call instead of answering it. */
+/** A faulty handler that replaces the normal response to one call. */
 type Mischief = (request: proto.ReadLogRequest, sink: Sink) => Promise<void>;
 
-/** A node that gives out a log, or what the test makes of it. Its requests, in order. */
+/** Starts a node that serves `log`, optionally with injected faults. Returns its address and the requests received. */
 async function nodeWith(
   t: TestContext,
   log: StreamLog,
@@ -55,7 +55,7 @@ async function sendStart(
     await sink.send({ content: { $case: 'checkpoint', value: checkpoint.subarray(at, at + 100) } });
 }
 
-/** Sends the start and these records, and breaks off. */
+/** Returns a handler that sends the start message and these records, then ends the call early. */
 function sends(log: StreamLog, records: readonly Uint8Array[], after: 'ended' | 'lost' = 'ended'): Mischief {
   return async (request, sink) => {
     await sendStart(log, request, sink);
@@ -86,7 +86,7 @@ function filledLog(): StreamLog {
   return log;
 }
 
-test('readLog begins with a start, then brings the records; the checkpoint is put together', async (t) => {
+test('readLog yields a start with the reassembled checkpoint, then the records', async (t) => {
   const log = filledLog();
   const { address } = await nodeWith(t, log);
   const [first, ...rest] = await copied(t, [address]);
@@ -96,7 +96,7 @@ test('readLog begins with a start, then brings the records; the checkpoint is pu
   assert.deepEqual(indexesOf(rest), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
 });
 
-test('readLog where nothing is new gives a start and no record', async (t) => {
+test('readLog yields only a start if there are no new records', async (t) => {
   const log = filledLog();
   const { address } = await nodeWith(t, log);
   const parts = await copied(t, [address], { after: { tail: log.tail, incarnation: log.checkpoint.incarnation } });
@@ -106,7 +106,7 @@ test('readLog where nothing is new gives a start and no record', async (t) => {
   );
 });
 
-test('readLog goes on where it was, whatever the node did', async (t) => {
+test('readLog resumes from its last position after any fault', async (t) => {
   const log = filledLog();
   const bytes = log.records.map((record) => record.bytes);
   const flipped = bytes.map((record) => Buffer.from(record));
@@ -114,7 +114,7 @@ test('readLog goes on where it was, whatever the node did', async (t) => {
   fourth[50] = (fourth[50] ?? 0) ^ 1;
   const { address, requests } = await nodeWith(t, log, {
     mischief: [
-      // The connection is lost, records are damaged, one is left out, one comes again, the call ends early.
+      // In order: a lost connection, a corrupt record, a gap, duplicate records, and a call that ends early.
       sends(log, bytes.slice(0, 2), 'lost'),
       sends(log, flipped.slice(2, 5)),
       sends(log, [...bytes.slice(2, 3), ...bytes.slice(5)]),
@@ -136,7 +136,7 @@ test('readLog goes on where it was, whatever the node did', async (t) => {
   );
 });
 
-test('readLog passes over a node that is behind', async (t) => {
+test('readLog skips a lagging node', async (t) => {
   const log = filledLog();
   const lost = await nodeWith(t, log, {
     mischief: [
@@ -153,7 +153,7 @@ test('readLog passes over a node that is behind', async (t) => {
   assert.ok(behind.requests.length > 0, 'it was asked');
 });
 
-test('refusals of readLog are final, and a checkpoint that is too large is not taken', async (t) => {
+test('readLog does not retry permanent errors, and rejects an oversized checkpoint', async (t) => {
   const log = filledLog();
   const refuse = (code: 'POSITION_MISMATCH' | 'POSITION_REMOVED' | 'NOT_FOUND'): Mischief => {
     return async () => await Promise.reject(new FlotillaError(code, 'no'));

@@ -7,7 +7,7 @@ import { until } from '../../support/until.js';
 
 const EVENT = packBody([{ namespace: '/a', data: Buffer.from('1') }]);
 
-test('a tail goes on after an outage that was longer than any call may take', async () => {
+test('a tail resumes after an outage that lasts longer than the call timeout', async () => {
   const { log, nodes } = await cluster(1);
   const node = only(nodes);
   log.append(EVENT, 1);
@@ -30,7 +30,7 @@ test('a tail goes on after an outage that was longer than any call may take', as
   log.append(EVENT, 1);
   let refusals = 0;
   node.onRead = () => {
-    // Back, and not as far as the read is yet.
+    // The restarted node has not reached the read's position yet.
     if (refusals++ === 0) throw new FlotillaError('POSITION_MISMATCH', 'start_after: past the end');
   };
   await node.start(port);
@@ -38,7 +38,7 @@ test('a tail goes on after an outage that was longer than any call may take', as
   assert.ok(refusals > 1);
 });
 
-test('a tail from now on an empty stream has what came while it was cut off', async () => {
+test('a fromNow tail on an empty stream receives the events appended while it was disconnected', async () => {
   const { log, nodes } = await cluster(2);
   const tail = clientOf(nodes).tail({
     fromNow: true,
@@ -49,7 +49,7 @@ test('a tail from now on an empty stream has what came while it was cut off', as
   assert.equal(nodes[1]?.reads[0]?.fromNow, false);
 });
 
-test('a tail that is cut off before its last events counts them from its first end, and then goes on', async () => {
+test('a `last` tail that reconnects counts back from its original end id, then follows new events', async () => {
   const { log, nodes } = await cluster(2);
   const { lastId } = log.append(packBody([{ namespace: '/other', data: Buffer.from('1') }]), 1);
   const onStarted = (): void => void nodes[0]?.kill().then(() => log.append(EVENT, 1));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { contextOf } from '../../../src/client/client-options.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 
-test('what is not stored has no id, moves no position, and comes with the number of those that were dropped', () => {
+test('a non-durable event has no id, does not advance the position, and reports the drop count', () => {
   const dropped: number[] = [];
   const read = new EventRead(contextOf({ stream: 's' }), {
     tail: true,

@@ -8,7 +8,7 @@ import { packBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, code } from '../../support/fakes/fake-cluster.js';
 import { FakeLog } from '../../support/fakes/fake-log.js';
 
-/** Batches of `sizes` events with the data 1, 2, 3 …, alternately in /even and /odd. */
+/** Creates a log with one batch per size. The events hold 1, 2, 3, ... and alternate between /odd and /even. */
 function filledLog(...sizes: number[]): FakeLog {
   const log = new FakeLog();
   for (const size of sizes) fill(log, size);
@@ -32,7 +32,7 @@ async function counters(events: AsyncIterable<Event>): Promise<number[]> {
 
 const upTo = (count: number, from = 1): number[] => Array.from({ length: count }, (_, position) => from + position);
 
-test('read gives every event in order, and ends where the stream ended when it began', async () => {
+test('read yields every event in order, up to the end of the stream at the start of the read', async () => {
   const log = filledLog(3, 1, 5);
   const { nodes } = await cluster(1, log);
   const started: ReadStarted[] = [];
@@ -49,7 +49,7 @@ test('read gives every event in order, and ends where the stream ended when it b
   assert.deepEqual(started, [{ confirmed: true, endId: '0000000000000000000900001', incarnation: log.incarnation }]);
 });
 
-test('an event has all its parts', async () => {
+test('an event exposes all of its fields', async () => {
   const log = new FakeLog();
   const [node] = (await cluster(1, log)).nodes;
   assert.ok(node !== undefined);
@@ -81,7 +81,7 @@ test('an event has all its parts', async () => {
   assert.equal(JSON.stringify(full), `{${ids},"namespace":"/a",${times},${content}}`);
 });
 
-test('glob, startAfter and limit go to the node, and hold', async () => {
+test('read applies glob, startAfter and limit', async () => {
   const { nodes } = await cluster(1, filledLog(4, 4, 4));
   const client = clientOf(nodes);
   assert.deepEqual(await counters(client.read({ glob: '/even' })), [2, 4, 6, 8, 10, 12]);
@@ -91,14 +91,14 @@ test('glob, startAfter and limit go to the node, and hold', async () => {
   assert.deepEqual(await counters(client.read({ limit: 0 })), upTo(12));
 });
 
-test('a read whose node dies goes on with the others: none skipped, none twice, the same end', async () => {
+test('a read fails over without gaps or duplicates and keeps its original end', async () => {
   const log = filledLog(...Array.from({ length: 40 }, () => 5));
   const { nodes } = await cluster(3, log);
   for (const node of nodes) node.batchesPerMessage = 3;
   for (const node of nodes.slice(0, 2)) node.breakReadAfterMessages = 4;
   const [first, second, third] = nodes;
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
-  // What is appended after the read began is not part of it, at whichever node it goes on.
+  // Events appended after the read started are excluded, even after a failover.
   second.onRead = () => fill(log, 5);
   let lost = 0;
   const seen = await counters(clientOf(nodes).read({ onReconnect: () => lost++ }));
@@ -107,20 +107,20 @@ test('a read whose node dies goes on with the others: none skipped, none twice, 
   assert.equal(third.reads[0]?.incarnation, log.incarnation);
 });
 
-test('a limit counts over all connections', async () => {
+test('a limit applies across reconnections', async () => {
   const { nodes } = await cluster(2, filledLog(...Array.from({ length: 10 }, () => 5)));
   const [first, second] = nodes;
   assert.ok(first !== undefined && second !== undefined);
   first.batchesPerMessage = 1;
   first.breakReadAfterMessages = 3;
   assert.deepEqual(await counters(clientOf(nodes).read({ limit: 22 })), upTo(22));
-  // What the killed node had sent may be lost with it.
+  // Messages that the killed node had sent may be lost.
   const resumed = second.reads[0];
   assert.ok(resumed !== undefined && resumed.startAfter !== '');
   assert.equal(resumed.limit, 22 - parseEventId(resumed.startAfter, 'start_after').counter);
 });
 
-test('a tail tells when it has caught up, goes on with new events, and survives the loss of its node', async () => {
+test('a tail catches up, follows new events and survives the loss of its node', async () => {
   const log = filledLog(3);
   const { nodes } = await cluster(2, log);
   const [first] = nodes;
@@ -139,7 +139,7 @@ test('a tail tells when it has caught up, goes on with new events, and survives 
   assert.deepEqual(seen, upTo(7));
 });
 
-test('return breaks off a tail that waits, and close ends it with CANCELLED', async () => {
+test('return() ends a waiting tail, and close() fails it with CANCELLED', async () => {
   const { nodes } = await cluster(1, filledLog(1));
   const client = clientOf(nodes);
   const left = client.tail();
@@ -153,7 +153,7 @@ test('return breaks off a tail that waits, and close ends it with CANCELLED', as
   await assert.rejects(cut, code('CANCELLED'));
 });
 
-test('a consumer that stops pulling stops the node', async () => {
+test('a reader that stops pulling applies backpressure to the node', async () => {
   const log = new FakeLog();
   const data = new Uint8Array(250 * 1024);
   for (let batch = 0; batch < 200; batch++) log.append(packBody([{ namespace: '/a', data }]), 1);
@@ -171,7 +171,7 @@ test('a consumer that stops pulling stops the node', async () => {
   assert.equal((await counters(events)).length, 199);
 });
 
-test('final failures are thrown with their code; a batch that arrives damaged is one', async () => {
+test('a read throws permanent errors with their code, including DATA_LOSS for a corrupt batch', async () => {
   const log = filledLog(2);
   const [node] = (await cluster(1, log)).nodes;
   assert.ok(node !== undefined);
@@ -191,7 +191,7 @@ test('final failures are thrown with their code; a batch that arrives damaged is
   await assert.rejects(client.read().next(), code('DATA_LOSS'));
 });
 
-test('refusals that pass are waited out; those that last are told', async () => {
+test('a read retries transient errors and reports persistent ones', async () => {
   const [node] = (await cluster(1, filledLog(2))).nodes;
   assert.ok(node !== undefined);
   node.onRead = (_request, position) => {
@@ -206,7 +206,7 @@ test('refusals that pass are waited out; those that last are told', async () => 
   await assert.rejects(clientOf([node], { connectTimeoutMs: 200 }).read().next(), code('UNREACHABLE'));
 });
 
-test('a node that is behind the end of the read does not end it', async () => {
+test('a lagging node does not end a read early', async () => {
   const log = filledLog(5, 5, 5, 5);
   const behind = new FakeLog();
   behind.batches.push(...log.batches.slice(0, 2));
@@ -221,7 +221,7 @@ test('a node that is behind the end of the read does not end it', async () => {
   assert.deepEqual(await counters(clientOf([first, second]).read()), upTo(20));
 });
 
-test('backwards, bounds, times and the last so many go to the node', async () => {
+test('read sends backwards, id bounds, time bounds and last to the node', async () => {
   const [node] = (await cluster(1, filledLog(4, 4, 4))).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node]);
@@ -236,7 +236,7 @@ test('backwards, bounds, times and the last so many go to the node', async () =>
   );
 });
 
-test('what is no time, no count or no id is refused by the name of the option, before anything is sent', async () => {
+test('read rejects an invalid time, count or id before sending anything, and names the option', async () => {
   const [node] = (await cluster(1, filledLog(1))).nodes;
   assert.ok(node !== undefined);
   const client = clientOf([node]);
@@ -261,7 +261,7 @@ test('what is no time, no count or no id is refused by the name of the option, b
   assert.equal(node.reads.length, 0);
 });
 
-test('a backwards read goes on at another node when its own dies: none skipped, none twice, none newer', async () => {
+test('a backwards read fails over without gaps, duplicates or newer events', async () => {
   const log = filledLog(...Array.from({ length: 40 }, () => 5));
   const { nodes } = await cluster(3, log);
   for (const node of nodes) node.batchesPerMessage = 3;
@@ -272,9 +272,9 @@ test('a backwards read goes on at another node when its own dies: none skipped, 
   assert.deepEqual(await counters(clientOf(nodes).read({ backwards: true })), upTo(200).reverse());
 });
 
-test('a backwards read that is cut off, over what is removed meanwhile, ends with what is kept', async () => {
+test('a resumed backwards read ends at the oldest retained event if events were deleted meanwhile', async () => {
   const isRemoved = new FlotillaError('POSITION_REMOVED', 'it is not kept any more');
-  /** The first node gives the newest of 40, down to event `stood`, and is lost; by then events have gone. */
+  /** Reads 40 events backwards. The first node dies after event `stood`, and older events are deleted meanwhile. */
   const readOver = async (
     removes: (stood: number) => number,
     options: ReadOptions,
@@ -307,7 +307,7 @@ test('a backwards read that is cut off, over what is removed meanwhile, ends wit
   assert.deepEqual(read, { given: down(9), asked: 2 }, `from ${stood} on, where it was to end is gone`);
 });
 
-test('what is counted from the end is counted from the end that was told of, also at the next node', async () => {
+test('a read that counts from the end keeps its original end after a failover', async () => {
   const log = filledLog(5, 5);
   const { nodes } = await cluster(2, log);
   const [first, second] = nodes;
@@ -319,7 +319,7 @@ test('what is counted from the end is counted from the end that was told of, als
   assert.equal(second.reads[0]?.endAt, '0000000000000000001000001');
 });
 
-test('a tail from now on that is cut off before its first event begins where it began', async () => {
+test('a fromNow tail that disconnects before its first event resumes from its original position', async () => {
   const log = filledLog(3);
   const { nodes } = await cluster(2, log);
   const [first, second] = nodes;
@@ -333,7 +333,7 @@ test('a tail from now on that is cut off before its first event begins where it 
   assert.deepEqual([second.reads[0]?.fromNow, second.reads[0]?.startAfter], [false, '0000000000000000000300001']);
 });
 
-test('get gives one event, asks on where a node fails, and says NOT_FOUND where there is none', async () => {
+test('get returns one event, tries the next node after a failure, and throws NOT_FOUND if it is missing', async () => {
   const { nodes } = await cluster(2, filledLog(3));
   const [first] = nodes;
   assert.ok(first !== undefined);
@@ -346,7 +346,7 @@ test('get gives one event, asks on where a node fails, and says NOT_FOUND where 
   await assert.rejects(client.get('4.'), code('INVALID_ARGUMENT'));
 });
 
-test('what a callback throws comes out of the read as it is', async () => {
+test('a read rethrows errors from its callbacks unchanged', async () => {
   const { nodes } = await cluster(1, filledLog(3));
   const client = clientOf(nodes);
   const mine = new Error('mine');
@@ -355,7 +355,7 @@ test('what a callback throws comes out of the read as it is', async () => {
   };
   const isMine = (error: unknown): boolean => error === mine;
   await assert.rejects(counters(client.read({ onStarted: fail })), isMine);
-  // One of our errors, too, is no failure of the connection here.
+  // Even a retryable FlotillaError from a callback must not be treated as a connection failure.
   const busy = new FlotillaError('TOO_MANY_REQUESTS', 'mine');
   const refuse = (): never => {
     throw busy;
@@ -364,7 +364,7 @@ test('what a callback throws comes out of the read as it is', async () => {
   assert.deepEqual(await counters(client.read()), upTo(3));
 });
 
-test('status says CANCELLED once the client is closed', async () => {
+test('status fails with CANCELLED once the client is closed', async () => {
   const client = clientOf((await cluster(1, filledLog(1))).nodes);
   await client.close();
   await assert.rejects(client.status(), code('CANCELLED'));

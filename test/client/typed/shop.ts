@@ -1,4 +1,4 @@
-/** Events of a shop, by schemas of a library that its users have. */
+/** Example event definitions for a shop, using a third-party schema library. */
 import * as v from 'valibot';
 import { defineEvents } from '../../../src/client/index.js';
 

@@ -1,4 +1,4 @@
-/** What is written and read is what was defined, whatever a program without types hands in. */
+/** Tests that the typed client validates events at run time, even for untyped callers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
@@ -12,7 +12,7 @@ const refusal = (code: string, message: RegExp) => (error: FlotillaError) => {
   return true;
 };
 
-test('events come back with their data, and the parameters of their namespaces', async () => {
+test("reads return each event's data and namespace parameters", async () => {
   const client = clientOf((await cluster(1)).nodes);
   const typed = client.typed(shop);
   const { id } = await typed.produce({ namespace: '/orders/7/placed', data: { customer: 'ann', total: 42 } });
@@ -37,7 +37,7 @@ test('events come back with their data, and the parameters of their namespaces',
   assert.deepEqual((await typed.get(id)).data, { customer: 'ann', total: 42 });
 });
 
-test('what is not defined is not appended', async () => {
+test('does not append events that do not match a definition', async () => {
   const { nodes, log } = await cluster(1);
   const typed = clientOf(nodes).typed(shop);
   const cases: readonly (readonly [unknown, RegExp])[] = [
@@ -60,7 +60,7 @@ test('what is not defined is not appended', async () => {
   assert.equal(log.batches.length, 0);
 });
 
-test('an event that is not what was defined ends the read, and says which one it is', async () => {
+test('an event that does not match its definition fails the read, and the error names it', async () => {
   const client = clientOf((await cluster(1)).nodes);
   const receipt = await client.append([
     { namespace: '/orders/7/paid', data: { by: 'card' } },
@@ -77,7 +77,7 @@ test('an event that is not what was defined ends the read, and says which one it
   await assert.rejects(client.typed(shop).get(receipt.lastId), refusal('UNEXPECTED_EVENT', /can't be read as/));
 });
 
-test('definitions that leave open what an event is are refused', () => {
+test('rejects invalid or ambiguous event definitions', () => {
   const any = v.any();
   const cases: readonly (readonly [unknown, RegExp])[] = [
     [null, /^schemas: /],

@@ -1,20 +1,20 @@
 /**
- * What compiles, and what does not: `npm run check` fails where a line with `@ts-expect-error` would compile, or
- * another one would not. Nothing of this runs.
+ * Compile-time tests, which are never executed. `npm run check` fails if a line marked `@ts-expect-error` compiles, or
+ * if any other line does not.
  */
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { defineEvents, type EventOf, type FlotillaClient, type InputOf } from '../../../src/client/index.js';
 import { shop } from './shop.js';
 
-/** Compiles where both types are the same. */
+/** True if the two types are identical. */
 type Same<One, Other> = (<T>() => T extends One ? 1 : 2) extends <T>() => T extends Other ? 1 : 2 ? true : false;
 const same = <_ extends true>(): void => undefined;
 
 type Placed = { customer: string; total: number };
 type Paid = { by: 'card' | 'cash' };
 
-test('what is not defined does not compile', () => {
+test('events that do not match a definition do not compile', () => {
   void [appends, reads, groups, aggregates, changingSchemas, wrongDefinitions];
 });
 
@@ -97,7 +97,7 @@ async function aggregates(client: FlotillaClient, id: string): Promise<void> {
   });
 }
 
-/** What is written has the form that the schema takes, what is read the one that it gives. */
+/** Writes use the schema's input type, and reads return its output type. */
 async function changingSchemas(client: FlotillaClient): Promise<void> {
   const day = v.pipe(
     v.string(),
