@@ -1,4 +1,4 @@
-/** What only the leader of a stream can do is done wherever it is asked for: by plain gRPC, without our client. */
+/** Tests that any node serves leader-only operations, using plain gRPC instead of the client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RpcClient } from '../../../src/rpc/index.js';
@@ -30,7 +30,7 @@ async function fill(cluster: Cluster, count: number): Promise<void> {
 }
 
 test(
-  'a follower makes, shows, sets back and deletes groups, opens producers and changes the stream',
+  'a follower manages consumer groups, opens producers and changes stream settings',
   withReadyCluster({}, async (cluster, context) => {
     await fill(cluster, 10);
     const [follower] = await cluster.followers();
@@ -55,7 +55,7 @@ test(
     const second = await events.unary('openProducer', { stream: '', name: 'till' });
     assert.deepEqual([second.producerId, second.epoch], [first.producerId, first.epoch + 1]);
 
-    // What has come of a call is in force at the node that was asked, once it answers.
+    // A change is visible on the node that received the call as soon as it responds.
     for (const maxEvents of [500, 600, 700]) {
       await streams.unary('setStream', {
         stream: '',
@@ -67,7 +67,7 @@ test(
 );
 
 test(
-  'a member at a follower gets and answers its events through the death of the leader',
+  'a consumer on a follower keeps receiving and acknowledging events when the leader dies',
   withReadyCluster({}, async (cluster, context) => {
     await fill(cluster, EVENTS);
     const leader = await cluster.leader();
@@ -87,7 +87,7 @@ test(
       answer: ({ event }) => {
         assert.ok(event !== undefined);
         seen.set(event.id, (seen.get(event.id) ?? 0) + 1);
-        // Every tenth one is answered by an event, in one step.
+        // Responds to every tenth event with a new event, atomically with the acknowledgement.
         if (!event.namespace.endsWith('7')) return {};
         const { body, count, checksum } = packBody([{ namespace: '/done', data: event.data }]);
         const packed = { body, count, checksum };
@@ -122,7 +122,7 @@ test(
 );
 
 test(
-  'what a member at a follower holds comes to others when it leaves, and when its node stands still',
+  'the events of a consumer on a follower are redelivered when it leaves or its node hangs',
   withReadyCluster({}, async (cluster, context) => {
     await fill(cluster, 200);
     const leader = await cluster.leader();
@@ -156,7 +156,7 @@ test(
     });
     await until('the other one has done all', async () => done.size === 200 && (await figures())?.lag === 0);
     follower.resume();
-    // Whether its connection stood or not: it is a member, or joins again.
+    // The consumer is either still connected or rejoins.
     await until('both are members', async () => (await figures())?.members.length === 2);
     await follower.kill('SIGTERM');
     assert.ok(paused.ends.some(({ code }) => code === 'SHUTTING_DOWN'));
@@ -165,7 +165,7 @@ test(
 );
 
 test(
-  'a member at a follower that stops reading holds little, in the nodes too, and others go on',
+  'a consumer on a follower that stops reading holds few events and does not block others',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
     const data = 'x'.repeat(LARGE_BYTES);

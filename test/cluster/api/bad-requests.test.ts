@@ -1,6 +1,6 @@
 /**
- * What clients may send that is wrong: each gets its status, our code, the field's name and no stack trace; nothing
- * changes.
+ * Tests invalid gRPC requests. Each must get its status, its error code and the field name, without a stack trace, and
+ * must change nothing.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { append, newEvent } from '../../support/processes/cluster-node.js';
 import { type BadRequest, badRequests, encode } from './bad-requests.js';
 
 test(
-  'bad requests get their status and code, and the field in the message; no node is impressed, and nothing is appended',
+  'bad requests get a status, a code and the field name, append nothing and log no errors',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.node(1).connect();
     await append(client, [newEvent({ namespace: '/good', data: Buffer.from('the only event') })]);
@@ -26,7 +26,7 @@ test(
     for (const request of badRequests()) {
       await context.test(request.name, () => refuses(callers, request));
     }
-    await context.test('a bad batch on a produce stream fails by itself: those around it are appended', () =>
+    await context.test('a bad batch on a produce stream fails without affecting the batches around it', () =>
       batchesStandAlone(cluster),
     );
 
@@ -39,7 +39,7 @@ test(
     for (const [position, { index, term }] of (await logEnds(cluster)).entries()) {
       const begun = present(ends[position], 'each node was asked before');
       const entries = index - begun.index;
-      // A new leader begins its term with an entry of its own.
+      // Each new leader appends one entry at the start of its term.
       const most = 2 + term - begun.term;
       assert.ok(entries >= 1 && entries <= most, `two batches, which may share an entry, and nothing else: ${entries}`);
     }

@@ -4,7 +4,7 @@ import { newEvent } from '../../support/processes/cluster-node.js';
 
 const NOT_FOUND = { status: 'NOT_FOUND', code: 'NOT_FOUND' };
 
-/** By default it goes to Append, and is answered with INVALID_ARGUMENT. */
+/** Defaults to the Append method and an INVALID_ARGUMENT response. */
 export interface BadRequest {
   readonly name: string;
   readonly method?: string;
@@ -317,7 +317,7 @@ function badTraces(): BadRequest[] {
   ];
 }
 
-/** What no protobuf library would send. */
+/** Malformed messages that no protobuf library would produce. */
 function badBytes(): BadRequest[] {
   const namespace = (...text: number[]): Uint8Array => bytesOf(0x12, text.length + 2, 0x0a, text.length, ...text);
   return [
@@ -389,7 +389,7 @@ function appendRequest(request: Partial<proto.AppendRequest>): Uint8Array {
   return encode(proto.AppendRequest, { stream: '', events: [], packed: undefined, conditions: [], ...request });
 }
 
-/** A request as it comes over the wire. */
+/** Encodes a request in its wire format. */
 export function encode<T>(type: { encode(message: T): { finish(): Uint8Array } }, message: T): Uint8Array {
   return type.encode(message).finish();
 }

@@ -1,4 +1,4 @@
-/** A real browser: `chromium` on the PATH, or the program that CHROMIUM names. */
+/** Uses a real browser: `chromium` on the PATH, or the program named by CHROMIUM. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -19,7 +19,7 @@ const OPTIONS = [
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
 ];
 
-/** Follows a node in both ways, and tells its own server again and again what it has heard. */
+/** Returns a page that tails a node over SSE and WebSocket and keeps posting the received ids to its own server. */
 function pageFor(node: ClusterNode): string {
   return `<!doctype html><script type="module">
     const heard = { source: [], socket: [], troubles: [] };
@@ -36,7 +36,7 @@ function pageFor(node: ClusterNode): string {
   </script>`;
 }
 
-test('EventSource and WebSocket of a browser hear each event once, though their node is killed', async (context) => {
+test("a browser's EventSource and WebSocket receive each event once even if their node is killed", async (context) => {
   let page = '';
   let heard = { source: [], socket: [], troubles: [] };
   const site = createServer((request, response) => {
@@ -59,7 +59,7 @@ test('EventSource and WebSocket of a browser hear each event once, though their 
     const browser = new CommandProcess(process.env['CHROMIUM'] ?? 'chromium', args, {
       env: { XDG_CONFIG_HOME: profile },
     });
-    // The last line of a failure is the one that is shown everywhere.
+    // The summary goes last because every report shows the last line of a failure.
     const state = (): string =>
       `${browser.stderr}\nEventSource ${heard.source.length}, WebSocket ${heard.socket.length}; ${heard.troubles}`;
     await until('a node without its cluster has refused the page', () => heard.troubles.length > 0, { state });

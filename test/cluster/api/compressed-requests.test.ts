@@ -1,4 +1,4 @@
-/** Small requests that become large ones: they cost a node neither its memory nor its attention. */
+/** Tests that small requests which decompress to large ones neither exhaust a node's memory nor block it. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
@@ -11,16 +11,16 @@ import { newEvent } from '../../support/processes/cluster-node.js';
 
 const MIB = 1024 * 1024;
 /**
- * Before: 1.5 to 3.5 GiB. A node at rest has some 100 MiB, and its thread for large batches may have as much as three
- * times that.
+ * An idle node uses about 100 MiB, and its thread for large batches may use three times that. Without protection, these
+ * requests take 1.5 to 3.5 GiB.
  */
 const RESIDENT_BYTES_MAX = 700 * MIB;
 
-/** So many events, each of which is nothing. */
+/** Encodes `count` empty events. */
 const emptyEvents = (count: number): Buffer => Buffer.alloc(2 * count, Uint8Array.from([0x12, 0x00]));
 
 test(
-  'requests of some KB that inflate to millions of events are refused, one and a hundred at once, and the node goes on',
+  'rejects small requests that inflate to millions of events, even 100 at once, and stays responsive',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const session = connect(`http://${node.address}`);

@@ -1,4 +1,4 @@
-/** What enters by one door is read through every other, byte for byte. */
+/** Tests that an event written through one API is read back byte for byte through every other. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { on, once } from 'node:events';
@@ -21,7 +21,7 @@ const KINDS: Readonly<Record<string, Omit<Content, 'namespace'>>> = {
   empty: { data: Buffer.alloc(0) },
   binary: { data: Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)) },
   text: { data: Buffer.from('\ufeffid: 7\r\n\ndata: "\\\u0000\u2028 é 🚢\n'), contentType: 'text/plain' },
-  // As much as a message of a websocket takes.
+  // About the largest payload that fits in a WebSocket message.
   large: { data: randomBytes(180_000) },
   largest: { data: randomBytes(2 ** 20) },
   everything: {
@@ -37,7 +37,7 @@ interface Place {
   readonly cluster: Cluster;
   readonly node: ClusterNode;
   readonly client: FlotillaClient;
-  /** Of the stream. */
+  /** The stream's URL. */
   readonly url: string;
 }
 
@@ -59,7 +59,7 @@ function asCloudEvent(event: Content): string {
   return JSON.stringify({ ...attributesOf(event), datacontenttype, ['data_base64']: dataBase64 });
 }
 
-/** A GET, or with a body a POST. */
+/** Sends a GET, or a POST if there is a body. */
 async function http(url: string, headers: Record<string, string> = {}, body?: string | Buffer): Promise<string> {
   const response = await fetch(url, { headers, ...(body !== undefined && { method: 'POST', body }) });
   const text = await response.text();
@@ -111,7 +111,7 @@ const WAYS_IN: Readonly<Record<string, (event: Content, place: Place) => Promise
   },
 };
 
-/** Each gives the stream's events in order, and may wait for more behind them. */
+/** Each reader yields the stream's events in order, and may then wait for more. */
 const WAYS_OUT: Readonly<Record<string, (place: Place, ids: readonly string[]) => AsyncIterable<unknown>>> = {
   async *protobuf({ node }) {
     const plain = node.connect();
@@ -166,7 +166,7 @@ function contentOf({ id: _, timestamp: __, data = '', dataBase64, ...rest }: Eve
   return { ...rest, data: dataBase64 === undefined ? Buffer.from(data) : Buffer.from(dataBase64, 'base64') };
 }
 
-/** Sends each kind by each way; returns what the stream must have. */
+/** Sends each kind of event through each API. Returns the expected contents of the stream. */
 async function sendAll(place: Place): Promise<Content[]> {
   const expected: Content[] = [];
   for (const [way, send] of Object.entries(WAYS_IN))
@@ -189,7 +189,7 @@ async function sendAll(place: Place): Promise<Content[]> {
 }
 
 test(
-  'every kind of event goes in by every door, and comes out the same',
+  'every kind of event round-trips unchanged through every API',
   withReadyCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] }, async (cluster, context) => {
     const node = cluster.node(1);
     const place = {
@@ -206,7 +206,7 @@ test(
     const ids = stored.map(({ id }) => id);
 
     for (const [way, read] of Object.entries(WAYS_OUT))
-      await context.test(`by way of ${way}`, async () => {
+      await context.test(`reads the events through ${way}`, async () => {
         let count = 0;
         for await (const event of read(place, ids)) {
           assert.deepEqual(event, stored[count], stored[count]?.namespace);
@@ -215,7 +215,7 @@ test(
         assert.equal(count, ids.length);
       });
 
-    await context.test('by way of CloudEvents', async () => {
+    await context.test('reads the events as CloudEvents', async () => {
       const read = JSON.parse(await http(`${place.url}/events`, { accept: 'application/cloudevents-batch+json' }));
       for (const [at, { namespace, parentId, type = 'event', data }] of expected.entries()) {
         const { flotillaid, subject, parentid, data: value = '', data_base64: base64 } = read[at];
