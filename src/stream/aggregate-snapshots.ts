@@ -15,13 +15,13 @@ import { firstOf, notOvertaken, type StreamOptions } from './stream-group.js';
 export interface SaveTerms {
   /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */
   readonly generation?: number | undefined;
-  /** Whether loads would use a stored snapshot. One that they ignore is always replaced. */
+  /** Whether loads would use a stored snapshot. An untrusted snapshot is always replaced. */
   readonly isTrusted?: (stored: AggregateSnapshot) => boolean;
 }
 
 export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['reason'];
 
-/** The aggregate snapshots of a stream. They are a cache, so a lookup never scans records that the index lacks. */
+/** The aggregate snapshots of a stream. They are only a cache, so a lookup never scans unindexed records. */
 export class AggregateSnapshots {
   private readonly options: Pick<StreamOptions, 'group' | 'activeVersion'>;
   private readonly index: EventIndex;
@@ -44,10 +44,13 @@ export class AggregateSnapshots {
     return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
   }
 
-  /** The newest snapshot up to a committed record, unless it was discarded or retention removed one of its events. */
+  /**
+   * Returns the newest snapshot up to a committed record. Returns undefined if it was discarded or retention removed
+   * one of its events.
+   */
   async find(key: Uint8Array, through: LogIndex, turns: Turns = UNDIVIDED): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
-    // A read that includes events after a discard must know of that discard.
+    // A read that includes events after a discard must also observe that discard.
     await group.state.reached(through);
     const snapshot = await notOvertaken(group, async () => {
       const found = await this.index.query(through, async (tree) => {
@@ -82,7 +85,7 @@ export class AggregateSnapshots {
     }
   }
 
-  /** Invalidates all snapshots, and the saves of loads that started earlier. Call it on the leader. */
+  /** Invalidates all snapshots, including pending saves from earlier loads. Must be called on the leader. */
   async discard(): Promise<void> {
     const { group } = this.options;
     await group.execute(discardSnapshotsCommand(group.self));

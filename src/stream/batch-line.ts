@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
 
-/** Batches that are looked at one after another, in the order in which they came, and no more of them than fit. */
+/** Validates batches one at a time, in arrival order, and limits the total size of the queued batches. */
 export class BatchLine {
   private last: Promise<unknown> = Promise.resolve();
   private waiting = 0;
@@ -10,7 +10,7 @@ export class BatchLine {
     return this.waiting === 0;
   }
 
-  /** Rejects with TOO_MANY_REQUESTS. */
+  /** Rejects with TOO_MANY_REQUESTS if the queue is full. */
   async run<Result>(bytes: number, look: () => Promise<Result>): Promise<Result> {
     if (this.waiting > 0 && this.waitingBytes + bytes > LIMITS.uncheckedBytes)
       throw new FlotillaError(

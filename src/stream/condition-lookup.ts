@@ -8,10 +8,10 @@ import type { LogMatches } from './ports.js';
 import { inTurns, type ReadTurns } from './read-turns.js';
 import { firstOf, notOvertaken, type StreamGroup } from './stream-group.js';
 
-/** Where no conditions were met for so many records, those who append do without the trouble. */
+/** After this many records without a conditional append, appends skip the bookkeeping for conditions. */
 const UNUSED_RECORDS = 65_536;
 
-/** A batch that is no larger is looked into at once, which takes some milliseconds at most. */
+/** Batches up to this size are inspected synchronously, which takes a few milliseconds at most. */
 const SMALL_BATCH = { events: 2048, bytes: 512 * 1024 };
 
 export interface ConditionLookupOptions {
@@ -32,30 +32,33 @@ export class ConditionLookup {
     this.turns = options.turns;
   }
 
-  /** Whether there was one lately: those who append without any have to say what they append then. */
+  /** Whether a condition was checked recently. If so, unconditional appends must also report their last events. */
   private get areInUse(): boolean {
     return this.options.group.state.appliedIndex < this.lookedAt + UNUSED_RECORDS;
   }
 
-  /** Whether a batch is one for {@link lastEventsInTurns}. */
+  /** Whether the batch must be inspected in time slices, with {@link lastEventsInTurns}. */
   takesTurns(body: PackedBody): boolean {
     return !isSmall(body) && this.areInUse && this.options.group.role === 'leader';
   }
 
-  /** What later conditions need to know of a small batch; undefined for a large one, and where none are in use. */
+  /**
+   * Returns the last events of a small batch, which later conditions are checked against. Returns undefined if the
+   * batch is large or conditions are not in use.
+   */
   lastEventsAtOnce(body: PackedBody): readonly LastEvent[] | undefined {
     if (!this.areInUse || !isSmall(body)) return undefined;
     return body.count === 0 ? [] : [...lastEventsOf(openBody(body.body))].flat();
   }
 
-  /** The same of a large batch. */
+  /** Collects the last events of a large batch, in time slices. */
   async lastEventsInTurns({ body }: PackedBody): Promise<UnplacedEvents> {
     return await inTurns(this.turns, sortingIn(body));
   }
 
   /**
-   * What the leader's decision about an append builds on; `before`: what was found the last time. Another node passes
-   * the append on, and looks at nothing.
+   * Looks up the facts that the leader needs to accept or reject a conditional append. `before` is the result of the
+   * previous lookup. A follower skips the lookup, because it forwards the append.
    */
   look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     return notOvertaken(this.options.group, () => this.search(conditions, before));
@@ -67,7 +70,7 @@ export class ConditionLookup {
     this.lookedAt = state.appliedIndex;
     let refusal = await this.refusalOf(conditions);
     if (refusal !== undefined) {
-      // Others may have replaced this leader, and have acknowledged what it lacks.
+      // This leader may have been deposed, and its successor may have committed events that this node lacks.
       await this.options.group.confirmReadIndex();
       if (this.options.group.role !== 'leader') return { conditions, through: logIndex(0) };
       refusal = await this.refusalOf(conditions);
@@ -77,14 +80,14 @@ export class ConditionLookup {
     let brokenBy = before?.brokenBy;
     const seen = before?.refusal === undefined ? (before?.through ?? 0) : 0;
     for (const condition of conditions) brokenBy = later(await this.newestBreaking(condition, seen, through), brokenBy);
-    // Retention may have taken, meanwhile, the very event that breaks a condition. The next search refuses that one.
+    // Retention may have removed a conflicting event during the search. Searching again rejects that condition.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
-    // A removed event breaks nothing. It is the newest that would, so all others are removed, too.
+    // A removed event is not a conflict. It is the newest match, so all other matches have been removed too.
     const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
     return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
   }
 
-  /** The newest event that breaks a condition, in the records after `seen` and up to `through`. */
+  /** Finds the newest event that violates a condition in the records after `seen`, up to `through`. */
   private async newestBreaking(
     condition: AppendCondition,
     seen: number,
@@ -107,14 +110,14 @@ export class ConditionLookup {
     return undefined;
   }
 
-  /** Whether retention has taken an event behind `after`. */
+  /** Whether retention has removed an event later than `after`. */
   private isRemoved(after: EventId | undefined): boolean {
     return after !== undefined && after.counter + 1 < firstOf(this.options.group).firstCounter;
   }
 
   private async refusalOf(conditions: readonly AppendCondition[]): Promise<FlotillaError | undefined> {
     const { group } = this.options;
-    // All that was ever acknowledged stands in the log of a leader that is still one, also where it has no effect yet.
+    // A current leader's log contains every acknowledged event, including events that are not applied yet.
     const { nextCounter } = group.tail;
     for (const [at, { terms }] of conditions.entries()) {
       const { after } = terms;
@@ -151,7 +154,7 @@ function* sortingIn(body: Uint8Array): Work<UnplacedEvents> {
   return events;
 }
 
-/** The last event that has a namespace and a type of the condition. */
+/** Finds the last event that matches the condition's namespaces and types. */
 function* newestIn(
   found: LogMatches,
   { namespaces, types }: AppendCondition,

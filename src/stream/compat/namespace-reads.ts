@@ -18,7 +18,7 @@ interface Searchable {
   namespaces(listing: NamespaceListing, turns: Turns): AsyncGenerator<NamespaceCount>;
 }
 
-/** Searches always return records, the one form of result that has not changed. */
+/** Adapts a stream to the deprecated API. Its searches always return whole records. */
 export function namespaceReadsOf(stream: Searchable, turns: Turns): NamespaceReads {
   return {
     matching(namespaces) {

@@ -8,7 +8,7 @@ import { type Count, type CountedLog, EventSet, rangeOf, sumOf, Tally } from './
 export interface BacklogFigures {
   /** Matching events that are retained and not settled, including replays. */
   readonly backlog: number;
-  /** The age of the oldest of them, or 0. */
+  /** The age of the oldest event in the backlog, or 0. */
   readonly backlogAgeMs: number;
   /** If false, `backlog` is a lower bound. */
   readonly backlogComplete: boolean;
@@ -25,7 +25,7 @@ export interface CountedFigures extends BacklogFigures {
 
 type Part = 'unsettled' | 'replays' | 'parked';
 
-/** Counts a consumer group's events on request, so that a group that nobody watches costs nothing. */
+/** Counts a consumer group's events on demand, so an unmonitored consumer group costs nothing. */
 export class Backlog {
   readonly filter: StoredFilter;
   private readonly log: CountedLog;
@@ -44,12 +44,12 @@ export class Backlog {
     };
   }
 
-  /** Returns what has been counted so far. */
+  /** Returns the counts so far, without waiting. */
   known(group: ConsumerGroup): CountedFigures {
     return this.snapshot(group).figures({});
   }
 
-  /** Waits for the count for up to `waitMs`. It then continues in the background. */
+  /** Waits up to `waitMs` for the counts. Counting then continues in the background. */
   async count(group: ConsumerGroup, waitMs: number): Promise<CountedFigures> {
     const { sets, figures } = this.snapshot(group);
     const counts: Partial<Record<Part, Count>> = {};

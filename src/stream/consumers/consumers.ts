@@ -19,19 +19,19 @@ import { Runner, type RunnerFigures } from './runner.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 
-/** Which of a group's parked events are parked no more; undefined: nothing changes. */
+/** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
 
 interface Running {
-  /** As it was when the runner began. */
+  /** The consumer group's state when the runner started. */
   readonly group: ConsumerGroup;
   readonly term: Term;
   readonly runner: Runner;
-  /** The last settings that were found to have the runner's filter and order. */
+  /** The latest settings known to have the same filter and order as the runner. */
   settings: GroupSettings;
 }
 
-/** What this leader has counted for one generation of a group. */
+/** This leader's counts for one generation of a consumer group. */
 interface Counts {
   readonly generation: number;
   readonly term: Term;
@@ -41,7 +41,7 @@ interface Counts {
 
 export type GroupFigures = RunnerFigures & CountedFigures;
 
-/** The consumer groups of a stream, as this node has them. They run on the stream's leader. */
+/** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
     readonly index: EventIndex;
@@ -49,7 +49,7 @@ export class Consumers {
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
   private readonly pulling = new Map<string, PullingMember>();
-  /** How many entries with progress of each group are proposed and have not taken effect. */
+  /** The number of progress entries that are proposed but not yet applied, per consumer group. */
   private readonly writing = new Map<string, number>();
   private readonly counts = new Map<string, Counts>();
   private runs = 0;
@@ -65,17 +65,17 @@ export class Consumers {
     return [...this.running.values()].some(({ runner }) => runner.figures.inFlight > 0);
   }
 
-  /** A group's figures on the leader, with as much of the backlog as has been counted. */
+  /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
   figuresOf(state: ConsumerGroup): GroupFigures {
     return { ...this.runnerFigures(state), ...this.backlogOf(state).known(state) };
   }
 
-  /** Like {@link figuresOf}, but counts the backlog and waits for that for up to `waitMs`. */
+  /** Like {@link figuresOf}, but waits up to `waitMs` for the backlog to be counted. */
   async count(state: ConsumerGroup, waitMs: number): Promise<GroupFigures> {
     return { ...this.runnerFigures(state), ...(await this.backlogOf(state).count(state, waitMs)) };
   }
 
-  /** Runs `remove`, which applies retention, and counts the events that each group loses by it. */
+  /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
   async removing(firstKept: number, remove: () => Promise<unknown>): Promise<void> {
     const { group, clock } = this.options;
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
@@ -84,7 +84,8 @@ export class Consumers {
     for (const state of lagging())
       await this.countsOf(state).skips.prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await remove();
-    // A runner commits the count. With `maxBytes`, that would remove more events, so it waits for a consumer.
+    // Start a runner to commit the count. With `maxBytes`, that write could remove more events, so wait until a
+    // consumer joins.
     const mayWrite = group.leadsWithCertainty && group.state.machine.settings?.maxBytes === undefined;
     for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
       this.countsOf(state).skips.whileIdle();
@@ -119,7 +120,7 @@ export class Consumers {
     return counts.backlog;
   }
 
-  /** On the leader; resolves when the change is in force here. */
+  /** Must be called on the leader. Resolves when the change has been applied locally. */
   async change(change: GroupChange): Promise<void> {
     const { group } = this.options;
     await group.execute(groupCommand(group.self, change));
@@ -129,8 +130,8 @@ export class Consumers {
   }
 
   /**
-   * Takes some of a group's parked events off, on the leader, as `choose` says: one call after another, so that none is
-   * chosen twice. Rejects with NOT_READY where the group has changed meanwhile; then nothing was done.
+   * Unparks the events that `choose` selects. Must be called on the leader. Calls are serialized so that no event is
+   * selected twice. Rejects with NOT_READY, without any effect, if the consumer group changed concurrently.
    */
   unpark(name: string, choose: ChooseParked): Promise<void> {
     const done = this.unparking.then(() => this.unparkNow(name, choose));
@@ -162,10 +163,10 @@ export class Consumers {
     }
   }
 
-  /** Rejects with NOT_FOUND, and with NOT_LEADER on another node than the leader. */
+  /** Rejects with NOT_FOUND if the consumer group does not exist, or with NOT_LEADER on a follower. */
   async join(name: string, port: MemberPort): Promise<Seat> {
     const { group } = this.options;
-    // A new leader has applied all that came before it then.
+    // Ensures that a new leader has applied all entries from earlier terms.
     await group.confirmReadIndex();
     if (group.role !== 'leader')
       throw new FlotillaError('NOT_LEADER', "consumer groups run on the stream's leader; connect to the leader");
@@ -175,12 +176,12 @@ export class Consumers {
     return runner.join(port);
   }
 
-  /** Events for a caller that answers for them by {@link settle}. Rejects as {@link join} does. */
+  /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
   pull(name: string, terms: PullTerms, signal?: AbortSignal): Promise<readonly Delivery[]> {
     return this.pullingMember(name).pull(terms, signal);
   }
 
-  /** Resolves when they are committed. Rejects like `Seat.settle`. */
+  /** Resolves when the settlement is committed. Rejects like the `settle` method of a consumer's handle. */
   settle(name: string, settlement: Settlement): Promise<void> {
     return this.pullingMember(name).settle(settlement);
   }
@@ -205,7 +206,10 @@ export class Consumers {
     return member;
   }
 
-  /** Called often: ends what another node leads now, and begins anew what was changed. */
+  /**
+   * Stops runners after a leadership change or an incompatible change to their consumer group, and updates the others.
+   * Called frequently.
+   */
   notice(): void {
     const { group } = this.options;
     if (this.counts.size > 0 && group.role !== 'leader') this.counts.clear();
@@ -231,7 +235,7 @@ export class Consumers {
     state: ConsumerGroup | undefined,
   ): FlotillaError | undefined {
     const { group } = this.options;
-    // In a later term what was on its way into the log may be there, or not.
+    // After a term change, the outcome of in-flight proposals is unknown.
     if (group.role !== 'leader' || group.term !== term)
       return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
     if (state === undefined) return unknownGroup(name);
@@ -243,7 +247,7 @@ export class Consumers {
   private begin(state: ConsumerGroup): Running {
     const { group, clock, budget, activeVersion } = this.options;
     const { name, settings, webhook } = state;
-    // An event that is being answered would be delivered again, and answered twice.
+    // Otherwise, an event whose acknowledgement is in flight would be redelivered and acknowledged twice.
     if (this.writing.has(name))
       throw new FlotillaError(
         'NOT_READY',
@@ -254,7 +258,7 @@ export class Consumers {
       group: state,
       term: group.term,
       clock,
-      // 53 bits: a term, a run of the group in it, and a number.
+      // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (++this.runs % 2 ** 8) * 2 ** 32,
       log: this.log,
       activeVersion,
@@ -272,7 +276,7 @@ export class Consumers {
     return running;
   }
 
-  /** A runner that has stopped may write the answers of its members until its successor begins. */
+  /** A stopped runner may still write its consumers' settlements until its successor starts. */
   private async appendFor(
     runner: Runner,
     ...[progress, batch]: Parameters<AppendProgress>

@@ -23,7 +23,7 @@ export class DeferredNamespaces {
   private readonly lanes: Lanes;
   private readonly filter: StoredFilter;
   private readonly all = new Map<string, Deferred>();
-  /** Those that may have run out of events. */
+  /** Deferred namespaces that may have run out of loaded events. */
   private readonly candidates = new Set<Deferred>();
 
   constructor(log: ScannedLog, lanes: Lanes, { settings, deferred = [] }: ConsumerGroup) {
@@ -60,7 +60,7 @@ export class DeferredNamespaces {
     return { events: evicted.flat(), cursors };
   }
 
-  /** These events have been settled or skipped. */
+  /** Records that these events have been settled or skipped. */
   closed(events: readonly OpenEvent[]): void {
     if (this.all.size === 0) return;
     for (const { namespace, isReloaded } of events) {
@@ -71,7 +71,7 @@ export class DeferredNamespaces {
     }
   }
 
-  /** A namespace that has no events in memory, and none before its cursor that the feed has yet to read. */
+  /** Returns a namespace that needs reloading: it has no events in memory, and the feed has read up to its cursor. */
   due(feedThrough: number): Deferred | undefined {
     for (const deferred of this.candidates) {
       const { namespace, loaded, next } = deferred;
@@ -106,7 +106,7 @@ export class DeferredNamespaces {
   private evictLane(lane: Lane, cursors: NamespaceCursor[]): OpenEvent[] {
     const known = this.all.get(lane.name);
     if (known === undefined && this.all.size >= LIMITS.deferredNamespaces) return [];
-    // A cursor must not precede a settled event, which it would deliver again.
+    // A cursor must not precede a settled event, or that event would be redelivered.
     const events = this.lanes.takeWaiting(lane, (open) =>
       known === undefined ? open.copies === undefined && open.counter > lane.lastSettled : open.isReloaded,
     );

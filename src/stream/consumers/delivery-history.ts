@@ -2,10 +2,10 @@ import { LIMITS } from '../../base/index.js';
 import type { FailedEvent } from '../../machine/stream/index.js';
 import type { Member } from './member.js';
 
-/** Each repeated loss divides the number of events that share a consumer by this. */
+/** Each repeated loss of an event divides its batch limit by this factor. */
 const NARROWING = 16;
 
-/** What has happened to an event in its earlier deliveries. */
+/** The outcomes of an event's earlier deliveries. */
 export class DeliveryHistory {
   /** Failures of the event itself. Only these count toward `maxDeliveries`. */
   failures = 0;
@@ -14,7 +14,7 @@ export class DeliveryHistory {
   /** Set if the event was lost with its consumer: the most events that its next consumer may hold at once. */
   batchLimit: number | undefined = undefined;
   lastError: string | undefined = undefined;
-  /** Its handler may still be running there, so other consumers are preferred. */
+  /** The consumer on which the event timed out. The handler may still be running there, so others are preferred. */
   lastMember: Member | undefined = undefined;
 
   static from([, failures, retryMs, batchLimit]: FailedEvent): DeliveryHistory {

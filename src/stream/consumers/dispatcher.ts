@@ -21,7 +21,7 @@ export class Dispatcher {
   private readonly options: DispatcherOptions;
   private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
-  /** The assignments of the current round, and the number that `maxInFlight` still allows. */
+  /** The assignments of the current round, and how many more `maxInFlight` allows. */
   private readonly batches = new Map<Member, OpenEvent[]>();
   private left = 0;
   /** This consumer gets no other events, so that it can take an isolated one. */
@@ -112,7 +112,7 @@ export class Dispatcher {
   private assignNew(): void {
     const { lanes } = this.options;
     this.left = Math.min(this.left, lanes.readyCount);
-    // Neighbors go to the same consumer, so that their acknowledgements form one range.
+    // Adjacent events go to the same consumer, so that their acknowledgements form one range.
     const share = Math.ceil(this.left / this.members.size);
     while (this.left > 0) {
       const member = this.idlest();
@@ -142,7 +142,7 @@ export class Dispatcher {
     return this.idlest(history?.lastMember) ?? this.idlest();
   }
 
-  /** The consumer with the fewest events among those that can take another. */
+  /** Returns the least loaded consumer that can accept another event. */
   private idlest(except?: Member): Member | undefined {
     let idlest: Member | undefined;
     for (const member of this.members)

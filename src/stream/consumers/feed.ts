@@ -10,7 +10,7 @@ import { EventCopier, type OpenEvent } from './open-event.js';
 import { groupFilter, selectedAs } from './selected.js';
 
 export interface FeedTerms {
-  /** The bytes of events to keep. It is called after the read, when other groups may have taken memory. */
+  /** Returns the number of bytes to keep. Called after the read, since other consumer groups may have used memory. */
   quota(): number;
   isDeferred(event: Event): boolean;
   /** Called for matching events that were settled before this feed started. */
@@ -49,7 +49,9 @@ export class Feed {
     this.through = Math.max(this.through, firstOf(this.log.group).firstCounter - 1);
   }
 
-  /** Performs one read. Returns nothing if retention has overtaken the feed: call {@link skipRemoved} then. */
+  /**
+   * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
+   */
   async read(terms: FeedTerms): Promise<OpenEvent[]> {
     const { group } = this.log;
     const { firstCounter, index } = firstOf(group);

@@ -1,10 +1,10 @@
 import { LIMITS } from '../../base/index.js';
 import { type OpenEvent, weightOf } from './open-event.js';
 
-/** The memory of the unsettled events of a node's consumer groups, or of its webhooks. */
+/** Tracks the memory used by the unsettled events of a node's consumer groups, or of its webhooks. */
 export class GroupMemory {
   bytes = 0;
-  /** Each is called once, when memory is freed. */
+  /** One-shot callbacks that run when memory is freed. */
   readonly waiting = new Set<() => void>();
 
   changed(bytes: number): void {
@@ -21,10 +21,10 @@ export class GroupMemory {
  */
 export type Demand = 'reserve' | 'ahead' | 'urgent';
 
-/** The factors by which a demand may exceed the limits of the group and of the node. */
+/** Multipliers for the consumer group's memory limit and the node's memory limit, per demand. */
 const ALLOWANCES = { reserve: [0, 0], ahead: [1, 1], urgent: [2, 1.25] } as const;
 
-/** One consumer group's part of the memory. */
+/** One consumer group's share of the memory budget. */
 export class GroupShare {
   private readonly memory: GroupMemory;
   private held = 0;
@@ -40,8 +40,8 @@ export class GroupShare {
   }
 
   /**
-   * Whether the group may read. If it has to wait for other groups, `wake` is called when they free memory. Reserves
-   * come from a second budget, so stuck groups cannot stop the others.
+   * Whether the consumer group may read. If it must wait for other consumer groups, `wake` is called when they free
+   * memory. Reserves come from a second budget, so stuck consumer groups cannot block the others.
    */
   allows(demand: Demand, wake: () => void): boolean {
     const [own, shared] = this.held < LIMITS.groupReserveBytes ? [1, 2] : ALLOWANCES[demand];
@@ -58,7 +58,7 @@ export class GroupShare {
     return isAmple ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;
   }
 
-  /** Accounts for the buffer of a read, and then for the events that it returns. */
+  /** Charges the read buffer to the budget during the read, and the returned events afterwards. */
   async reading(read: () => Promise<readonly OpenEvent[]>): Promise<readonly OpenEvent[]> {
     let bytes: number = LIMITS.readChunkBytes;
     this.changed(bytes);

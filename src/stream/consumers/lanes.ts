@@ -77,7 +77,7 @@ export class Lanes {
     return taken;
   }
 
-  /** Makes an event the last of its lane, and returns the one before it. */
+  /** Appends an event to its lane and returns its predecessor. */
   private enter(open: OpenEvent): OpenEvent | undefined {
     const name = this.order === 'all' ? '' : open.namespace;
     let lane = this.lanes.get(name);
@@ -85,7 +85,7 @@ export class Lanes {
       lane = { name, first: undefined, last: undefined, lastSettled: 0 };
       this.lanes.set(name, lane);
     }
-    // Sharing the string lets the event's own copy be collected young.
+    // Sharing the string lets the event's own copy be collected in the young generation.
     if (this.order === 'namespace') open.namespace = lane.name;
     const { last } = lane;
     if (last === undefined) {

@@ -16,7 +16,7 @@ export class Leases {
   /** No lease ends before this time. */
   firstEndMs = Number.POSITIVE_INFINITY;
   private readonly firstId: number;
-  /** Keys are derived from small numbers instead of ids, because V8 allocates integers of more than 31 bits. */
+  /** Keyed by small numbers instead of ids, because V8 heap-allocates integers of more than 31 bits. */
   private readonly pages = new Map<number, Page>();
   private given = 0;
 
@@ -25,14 +25,14 @@ export class Leases {
     this.firstId = firstId;
   }
 
-  /** In the order of delivery. */
+  /** Returns all leased events in delivery order. */
   all(): OpenEvent[] {
     const held: OpenEvent[] = [];
     for (const { events } of this.pages.values()) for (const open of events) if (open !== undefined) held.push(open);
     return held;
   }
 
-  /** The caller must end or extend each lease that is returned. */
+  /** Returns the events whose leases expire by `timeMs`. The caller must end or extend each of these leases. */
   endingBy(timeMs: number): OpenEvent[] {
     this.firstEndMs = Number.POSITIVE_INFINITY;
     return this.all().filter((open) => {
@@ -42,7 +42,7 @@ export class Leases {
     });
   }
 
-  /** Returns the delivery id. */
+  /** Leases an event and returns the delivery id. */
   give(open: OpenEvent, lease: Lease): number {
     const number = ++this.given;
     let page = this.pages.get(pageOf(number));

@@ -10,8 +10,8 @@ const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
 };
 
 /**
- * Ends leases that got no answer, and decides which events are to blame. Any event that a consumer holds can crash or
- * block it, so a failure counts only if there is no other suspect. Returns the events that are charged.
+ * Ends leases that were never settled, and decides which events are to blame. Any event that a consumer holds can crash
+ * or block it, so a failure counts only if there is no other suspect. Returns the events charged with a failure.
  */
 export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
   const held = new Map<Lease | Member, number>();
@@ -41,7 +41,7 @@ export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause:
   return charged;
 }
 
-/** Identifies the process that has an event. */
+/** Identifies the process that holds an event. */
 function processOf(lease: Lease): Lease | Member {
   return lease.member.port.kind === 'pool' ? lease : lease.member;
 }

@@ -6,9 +6,9 @@ import type { SubmittedBatch } from '../ports.js';
 
 /** An event as a consumer receives it. */
 export interface Delivery {
-  /** Identifies this lease. An answer for an earlier one has no effect. */
+  /** Identifies this lease. Settling an earlier lease of the event has no effect. */
   readonly id: number;
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
   readonly event: Event;
 }
@@ -18,17 +18,17 @@ export interface MemberPort {
   /** IP:PORT, for display. */
   readonly address: string;
   /**
-   * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, which share a
-   * fate only within one batch. Absent: a process whose deliveries count as started when they are sent.
+   * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, where only
+   * events of the same batch fail together. Absent: a process whose deliveries count as started when they are sent.
    */
   readonly kind?: 'tracking' | 'pool' | undefined;
   /** Returns a promise for backpressure: the consumer gets nothing more until it resolves. Never rejects. */
   deliver(deliveries: readonly Delivery[]): Promise<void> | undefined;
-  /** These leases have timed out. */
+  /** Called when leases have timed out. */
   expired?(ids: readonly number[]): void;
-  /** The settings have changed. Leases remain valid. */
+  /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
-  /** The membership has ended. */
+  /** Called when the consumer's session ends. */
   ended(reason: FlotillaError): void;
 }
 
@@ -45,23 +45,23 @@ export interface Refusal {
   readonly isReleased?: boolean | undefined;
 }
 
-/** A consumer's answers for events that it holds. */
+/** A consumer's acknowledgements, rejections and lease extensions. */
 export interface Settlement {
   readonly acknowledged: readonly number[];
   readonly refused: readonly Refusal[];
-  /** Their timeout restarts. */
+  /** Deliveries whose acknowledgement timeout restarts. */
   readonly extended: readonly number[];
-  /** Those of `extended` that are still waiting for a handler. */
+  /** The subset of `extended` that is still waiting for a handler. */
   readonly held?: readonly number[] | undefined;
   /** Cancels the consumer's unused credit. */
   readonly cancelsCredit?: boolean | undefined;
   /** Appended atomically with the acknowledgements. */
   readonly batch?: SubmittedBatch | undefined;
-  /** Recorded with the answer of a webhook, which settles one event at a time. */
+  /** The outcome of a webhook attempt. Webhooks settle one event at a time. */
   readonly report?: AttemptReport | undefined;
 }
 
-/** Some answers came too late. The other answers of their settlement are committed. */
+/** Some deliveries were settled after their leases had expired. The rest of the settlement is committed. */
 export class ExpiredDeliveries extends FlotillaError {
   readonly ids: readonly number[];
 
@@ -75,34 +75,39 @@ export class ExpiredDeliveries extends FlotillaError {
   }
 }
 
-/** A consumer's handle on its group. */
+/** A consumer's handle on its consumer group. */
 export interface Seat {
   /** Adds credit, or removes it if negative. */
   grant(credit: number): void;
   /**
-   * Resolves when the answers are committed, with the position of the batch if there is one. Rejects with
-   * {@link ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
+   * Resolves when the settlement is committed, with the position of its batch if it has one. Rejects with {@link
+   * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
-  /** Its events are redelivered at once. If the node has dismissed the consumer, they are not suspected of a crash. */
+  /**
+   * Leaves the consumer group. Held events are redelivered immediately. If the node disconnected the consumer
+   * (`isDismissed`), they are not suspected of causing a crash.
+   */
   leave(isDismissed?: boolean): void;
 }
 
 /** The leader's record of a consumer. */
 export class Member {
   readonly port: MemberPort;
-  /** The number of events that it holds. */
+  /** The number of events that the consumer holds. */
   inFlight = 0;
   credit = 0;
   /** The size of the batch that is being sent, and whether the connection has yet to accept it. */
   unsentBytes = 0;
   isWaiting = false;
-  /** The number of isolated events that it holds, and the limit that they put on `inFlight`. */
+  /** The number of isolated events that the consumer holds, and the limit that they put on `inFlight`. */
   isolated = 0;
   limit = Number.POSITIVE_INFINITY;
-  /** The leases that a tracking consumer has lost since its last message. It gets no events while there are any. */
+  /**
+   * The number of leases that a tracking consumer has lost since its last message. While nonzero, it gets no events.
+   */
   lostInSilence = 0;
-  /** The number of the newest delivery that it has answered. */
+  /** The number of the newest delivery that the consumer has settled. */
   lastAnswered = 0;
 
   constructor(port: MemberPort) {
@@ -113,7 +118,7 @@ export class Member {
 /** Shared by the events of one batch until they are extended. */
 export interface Lease {
   readonly member: Member;
-  /** Monotonic time. */
+  /** The expiry time on the monotonic clock. */
   readonly untilMs: number;
   /** Whether the consumer has reported that it is working on the event. */
   readonly isStarted: boolean;

@@ -5,22 +5,22 @@ import type { QueuedEvent } from '../schedule/due-copies.js';
 import { DeliveryHistory } from './delivery-history.js';
 import type { Lease } from './member.js';
 
-/** What the objects of an event take beside its texts and data, about, and those of a pair of its metadata. */
+/** Approximate memory overhead of an event, excluding its strings and data, and of each metadata pair. */
 const EVENT_OBJECT_BYTES = 512;
 const PAIR_BYTES = 80;
 
-/** Small events share a buffer of this size: to allocate one costs more than all else that is done for an event. */
+/** Small events share a buffer of this size, because an allocation costs more than all other work per event. */
 const SLAB_BYTES = 2048;
 
-/** What an event mostly has in common with the one before it. */
+/** Fields that consecutive events usually have in common. */
 interface Shared extends Pick<Event, 'timestampMs' | 'type' | 'contentType'>, Pick<Event['id'], 'actor'> {
-  /** Holds its data. */
+  /** The buffer that holds the event's data. */
   readonly slab: ArrayBuffer;
-  /** What consumers see of an event with a delivery time. Such an event shares nothing. */
+  /** The values that consumers see for a scheduled event. A scheduled event does not share this object. */
   readonly scheduled?: Pick<Event, 'id' | 'timestampMs' | 'deliverAt'>;
 }
 
-/** Events that go out one by one, each when the one before it is settled. */
+/** A queue of events that are delivered one at a time, each after its predecessor is settled. */
 export interface Lane {
   readonly name: string;
   /** Both are undefined if the lane is empty. */
@@ -31,26 +31,26 @@ export interface Lane {
 }
 
 /**
- * An event that concerns a group and is not settled. Thousands wait at a time, and the garbage collector copies each
- * object that waits: so all that is known of the event is in the fields of this one, or shared with other events.
+ * An unsettled event that matches a consumer group's filter. Thousands are alive at a time, and the garbage collector
+ * copies every surviving object, so all state is either inlined in this object or shared with other events.
  */
 export class OpenEvent {
   readonly counter: Counter;
-  /** Bytes of its texts and data. */
+  /** The size of the event's strings and data, in bytes. */
   readonly size: number;
   namespace: string;
-  /** Counter of the first event that is settled with it: those before it may not concern the group. */
+  /** The start of the counter range that settling this event covers. It may include preceding non-matching events. */
   first: number;
-  /** Of an event that was parked and comes again: the counters of copies, which are settled in its place. */
+  /** For a replayed event, the counters of the parked copies, which are settled instead of its own counter. */
   copies: CounterRange | undefined = undefined;
-  /** It belongs to a deferred namespace, whose cursor is settled in its place. */
+  /** Whether the event belongs to a deferred namespace. If so, settling it advances that namespace's cursor. */
   isReloaded = false;
   /** Undefined until a delivery ends without an acknowledgement. */
   history: DeliveryHistory | undefined = undefined;
   lane: Lane | undefined = undefined;
-  /** The next of its lane, which waits for it. */
+  /** The next event in the lane. */
   behind: OpenEvent | undefined = undefined;
-  /** While a member holds it; with the number of that delivery, and whether its answer is on its way into the log. */
+  /** While a consumer holds the event: the lease, the delivery number, and whether a settlement is being committed. */
   lease: Lease | undefined = undefined;
   delivery = 0;
   isSettling = false;
@@ -81,7 +81,7 @@ export class OpenEvent {
     return scheduled === undefined ? event : Object.assign(event, scheduled);
   }
 
-  /** The number of its next attempt. */
+  /** The number of the next delivery attempt. */
   get attempt(): number {
     return this.history === undefined ? 1 : this.history.failures + this.history.interruptions + 1;
   }
@@ -91,18 +91,18 @@ export class OpenEvent {
     return this.history;
   }
 
-  /** Bytes of the memory that it takes in all. */
+  /** The estimated total memory usage in bytes. */
   get weight(): number {
     return this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0);
   }
 
-  /** What the group's state knows its failed attempts by. */
+  /** The key under which the consumer group's state records the event's failed attempts. */
   get key(): number {
     return this.copies?.[1] ?? this.counter;
   }
 }
 
-/** Makes open events, with copies of the data: a view would keep all in memory that was read with it. */
+/** Creates open events with copies of their data, because a view would keep the whole read buffer alive. */
 export class EventCopier {
   private bytes = new Uint8Array(0);
   private slab = this.bytes.buffer;

@@ -10,19 +10,19 @@ import { type PackedBody, packBody } from '../../wire/index.js';
 import { namespaceBelow, shortReason } from '../system-copy.js';
 import type { OpenEvent } from './open-event.js';
 
-/** An event that the members of a group could not deal with. */
+/** An event that a consumer group failed to process. */
 export interface ParkedEvent {
-  /** As the group got it. */
+  /** The event as it was originally delivered. */
   readonly event: Event;
-  /** That were made in vain. */
+  /** The number of failed attempts. */
   readonly attempts: number;
   readonly reason: string;
-  /** The event that is its copy, and when that was written, UTC milliseconds. */
+  /** The id of the parked copy, and the time it was written in UTC milliseconds. */
   readonly copyId: EventId;
   readonly parkedMs: number;
 }
 
-/** What is added to the metadata of a copy. */
+/** The metadata keys that are added to a parked copy. */
 const ABOUT = {
   id: 'parked-id',
   parentId: 'parked-parent-id',
@@ -35,12 +35,12 @@ const ABOUT = {
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(ABOUT));
 
-/** Below it are the parked events of a group, each under the namespace that it had. */
+/** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */
 function parkedNamespace(group: string): string {
   return `/$parked/${group}`;
 }
 
-/** No glob selects them all: components of their namespaces may begin with a dot. */
+/** Matches all parked copies of a consumer group. A glob would miss namespace components that start with a dot. */
 export function parkedNamespaces(group: string): NamespaceFilter {
   const parent = parkedNamespace(group);
   return {
@@ -50,8 +50,8 @@ export function parkedNamespaces(group: string): NamespaceFilter {
 }
 
 /**
- * A copy of an event that the members of a group could not deal with, and why. It says all that the event did: the
- * group may get that again when retention has taken it.
+ * Builds the parked copy of an event, with the reason for parking. The copy contains all fields of the event, so it can
+ * be replayed after retention has removed the original.
  */
 export function parkedCopy(group: string, { event, history }: OpenEvent, reason: string): PackedBody {
   const { id, parentId, namespace, timestampMs, data, type, contentType, metadata } = event;
@@ -71,7 +71,7 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
       data,
       type,
       contentType,
-      // A producer's own keys of these names would be taken for ours.
+      // Drop user metadata that would collide with the reserved keys.
       metadata: new Map([...[...(metadata ?? [])].filter(([key]) => !KEYS.has(key)), ...about]),
     },
   ]);

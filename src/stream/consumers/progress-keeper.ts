@@ -14,14 +14,14 @@ import {
 import type { SubmittedBatch } from '../ports.js';
 import type { OpenEvent } from './open-event.js';
 
-/** Appends progress, with a batch or without one. */
+/** Appends a progress entry, optionally together with a batch. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
 
-/** What has happened to events that were delivered. */
+/** The outcomes of deliveries. */
 interface Changes {
   readonly settled: readonly OpenEvent[];
   readonly failed: readonly FailedEvent[];
-  /** The event that `failed` is about. */
+  /** The event that `failed` refers to. */
   readonly retried?: OpenEvent;
   readonly acknowledged: number;
   readonly parked: number;
@@ -30,7 +30,7 @@ interface Changes {
 
 export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
 
-/** Progress that the group makes without an answer from a consumer. */
+/** Progress that a consumer group makes without a settlement from a consumer. */
 interface Pass {
   /** Events that leave memory because they are deferred or skipped. */
   readonly events?: readonly OpenEvent[];
@@ -45,27 +45,27 @@ type Passed = Required<Omit<Pass, 'events'>>;
 const NOTHING_PASSED: Passed = { gaps: [], cursors: [], skipped: 0 };
 const PASSES_MAX = 256;
 
-/** One that waits for its place in the log. */
+/** Changes that are waiting to be appended to the log. */
 interface Waiting extends Changes {
   resolve(): void;
   reject(error: unknown): void;
 }
 
 /**
- * Writes down how far a group has come. What arrives while one entry is under way goes into the next, however much it
- * is: a busy group costs a few entries a second.
+ * Commits a consumer group's progress. All changes that arrive while one entry is in flight are merged into the next,
+ * so a busy consumer group writes only a few entries per second.
  */
 export class ProgressKeeper {
   private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
   private readonly term: Term;
   private readonly append: AppendProgress;
-  /** What was read and is not settled, nor about to be: ascending, and apart. */
+  /** Ranges that have been read but are neither settled nor being settled. Ascending and disjoint. */
   private open: CounterRange[] = [];
-  /** So many events are not settled, those that were parked and came again included. */
+  /** The number of unsettled events, including replays. */
   openCount = 0;
-  /** Everything that concerns the group is known up to this counter. */
+  /** All matching events up to this counter have been read. */
   private known: number;
-  /** The last position that was committed from here. */
+  /** The last position that this instance committed. */
   private committed: number;
   /** Includes skips that are not yet committed. */
   totalSkipped: number;
@@ -73,7 +73,7 @@ export class ProgressKeeper {
   private readonly passes: Passed[] = [];
   private waiting: Waiting[] = [];
   private isWriting = false;
-  /** Entries with a batch that are on their way into the log. */
+  /** The number of in-flight entries that carry a batch. */
   private batches = 0;
 
   constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
@@ -85,26 +85,26 @@ export class ProgressKeeper {
     this.totalSkipped = group.skipped;
   }
 
-  /** Whether something is on its way into the log. */
+  /** Whether an entry is in flight. */
   get isBusy(): boolean {
     return this.isWriting || this.batches > 0;
   }
 
-  /** Whether the group has passed events that do not concern it, and no answer of a member is to come that says so. */
+  /** Whether the position has advanced over non-matching events, with no pending settlement that would commit it. */
   get isAheadOfLog(): boolean {
     return this.openCount === 0 && this.known > this.committed;
   }
 
-  /** The group has read on. */
+  /** Records the events that the feed has read. */
   read(events: readonly OpenEvent[], through: number, skipped: number): void {
-    // They lie behind all others, of which there may be thousands.
+    // The new events follow all existing ranges, of which there may be thousands, so merge only with the last.
     this.open.push(...joined([...this.open.splice(-1), ...rangesOf(events)]));
     this.openCount += events.length;
     this.known = through;
     if (skipped > 0) this.pass({ skipped });
   }
 
-  /** Adds to the next entry. */
+  /** Adds progress to the next entry. */
   pass({ events = [], gaps = [], cursors = [], skipped = 0 }: Pass): void {
     const ranges = rangesOf(events);
     this.closed(ranges, events.length);
@@ -123,7 +123,7 @@ export class ProgressKeeper {
     return this.note(NO_CHANGES);
   }
 
-  /** Resolves when it is committed. Rejects where the group is led elsewhere now, or was set back. */
+  /** Resolves when the changes are committed. Rejects if leadership was lost or the consumer group was reset. */
   note(changes: Changes): Promise<void> {
     return new Promise((resolve, reject) => {
       this.waiting.push({ resolve, reject, ...changes });
@@ -131,9 +131,9 @@ export class ProgressKeeper {
     });
   }
 
-  /** The same, in one entry with a batch. */
+  /** Like {@link note}, but commits the changes atomically with a batch. */
   async noteWith(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
-    // Its events still count as open: what is written meanwhile must not go past them.
+    // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
     this.batches++;
     try {
       const settled = rangesOf(changes.settled);
@@ -163,7 +163,7 @@ export class ProgressKeeper {
         this.committed = position;
         for (const { resolve } of written) resolve();
       } catch (error) {
-        // Nothing of it is in the log: what is written next must not go past these events.
+        // The append failed. Reopen the events so that the next entry does not advance the position past them.
         this.open = joined([...this.open, ...settled]);
         this.openCount += count;
         if (passes > 1) this.passes.splice(0, passes, passed);
@@ -201,7 +201,7 @@ export class ProgressKeeper {
       group: name,
       generation,
       position,
-      // What lies below the position is known to be settled.
+      // Ranges up to the position are implicitly settled.
       settled: (passed.gaps.length === 0 ? settled : joined([...settled, ...passed.gaps])).filter(
         ([, last]) => last > position,
       ),

@@ -3,9 +3,9 @@ import type { Clock, Timer } from '../../raft-group/index.js';
 import type { Delivery, MemberPort, Seat, Settlement } from './member.js';
 
 export interface PullTerms {
-  /** So many events at most. */
+  /** The maximum number of events. */
   readonly limit: number;
-  /** Where there are none it waits for some, so long. */
+  /** How long to wait if no events are available. */
   readonly waitMs: number;
 }
 
@@ -16,27 +16,27 @@ interface Pull {
 
 export interface PullingMemberOptions {
   readonly clock: Clock;
-  /** The first pull waits at least so long. */
+  /** The minimum wait of the first pull. */
   readonly firstWaitMs: number;
-  /** How long an event may be held without an answer. */
+  /** How long an event may be held without being settled. */
   readonly leaseMs: number;
   readonly join: (port: MemberPort) => Promise<Seat>;
   readonly onLeft: () => void;
 }
 
 /**
- * One member of a group for all callers that ask for events, and answer for them, in calls of their own: those may come
- * from anywhere. It takes no more than is asked for, and leaves once nobody has asked for the length of a lease.
+ * A single consumer that represents all callers that pull and settle events in separate requests, from any connection.
+ * It takes only as many events as requested, and leaves after one lease duration without a request.
  */
 export class PullingMember {
   private readonly options: PullingMemberOptions;
   private readonly seat: Promise<Seat>;
-  /** In the order in which they came. */
+  /** Pending pulls in arrival order. */
   private readonly pulls = new Set<Pull>();
-  /** Events that it has asked the group for. */
+  /** The number of events requested from the consumer group. */
   private credit = 0;
   private waitMsMin: number;
-  /** The longest ack timeout that the group has had. */
+  /** The longest acknowledgement timeout that the consumer group has had. */
   private leaseMs: number;
   private leaving: Timer | undefined;
 
@@ -57,8 +57,8 @@ export class PullingMember {
   }
 
   /**
-   * Resolves with what there is, as soon as there is something, the time is over or `signal` is aborted. Rejects where
-   * the group ends.
+   * Resolves as soon as events are available. Resolves with no events if the wait times out or `signal` is aborted.
+   * Rejects if the consumer group stops.
    */
   async pull({ limit, waitMs }: PullTerms, signal?: AbortSignal): Promise<readonly Delivery[]> {
     const seat = await this.seat;
@@ -71,7 +71,7 @@ export class PullingMember {
           this.pulls.delete(pull);
           timer.cancel();
           signal?.removeEventListener('abort', giveUp);
-          // Their lease begins now.
+          // The leases start now.
           if (deliveries.length > 0) this.stay(seat);
           if (error === undefined) resolve(deliveries);
           else reject(error);
@@ -95,7 +95,7 @@ export class PullingMember {
     await seat.settle(settlement);
   }
 
-  /** There are never more events than those that wait have asked for. */
+  /** Distributes deliveries among the pending pulls. There are never more deliveries than the pulls requested. */
   private share(deliveries: readonly Delivery[]): undefined {
     this.credit -= deliveries.length;
     let given = 0;
@@ -116,7 +116,7 @@ export class PullingMember {
     this.credit = wanted;
   }
 
-  /** What it holds has gone to others by the time that it leaves. */
+  /** Restarts the idle timer. By the time this consumer leaves, all of its leases have expired. */
   private stay(seat: Seat): void {
     this.leaving?.cancel();
     this.leaving = this.options.clock.after(this.leaseMs, () => {
