@@ -79,7 +79,7 @@ function filesIn(root) {
   );
 }
 
-/** 0 if the file does not exist. Unlike mtime, ctime also advances when an older file is moved into place. */
+/** Returns the ctime, or 0 if the file is missing. Unlike mtime, it advances when an older file is moved into place. */
 function changedMs(path) {
   return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
 }

@@ -1,9 +1,9 @@
 /**
  * Runs the tests: `node test/run.mjs [--list] [all | fast | long | unit | soak | PATH …]`. A path is a test file or a
- * folder; sets.mjs defines the sets. `--list` prints the files instead of running them.
+ * directory; sets.mjs defines the sets. `--list` prints the files instead of running them.
  *
- * Files run in one pool of processes, longest first, followed by the few that need the machine to themselves. In a
- * set, the short files of a folder share a process, because loading the code takes longer than most of them run.
+ * Files run in one pool of processes, longest first, followed by the few that need the machine to themselves. In a set,
+ * the short files of a directory share a process, because loading the code takes longer than running most of them.
  * Exits with 1 if a test fails, if a file contains no test, or if there is nothing to run.
  */
 
@@ -20,7 +20,7 @@ import { ALONE, FIRST, LONG, SLOW } from './sets.mjs';
 
 const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
 const FILE_TIMEOUT_MS = 20 * 60_000;
-/** One more than the cores, because some test is always waiting. With more, nodes miss deadlines on slow machines. */
+/** The number of cores plus one, because some test is always waiting. More jobs cause timeouts on slow machines. */
 const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(availableParallelism() + 1, 8));
 const SLOWEST_SHOWN = Number(process.env['TEST_SLOWEST'] ?? 10);
 const SETS = {
@@ -34,7 +34,7 @@ const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 };
 
 const invokedFrom = process.cwd();
 process.chdir(ROOT);
-// Settings of the user's own cluster, and of a test run around this one, are not the tests' business.
+// Isolate the tests from the user's cluster settings and from any enclosing test run.
 for (const name of Object.keys(process.env)) {
   if (name.startsWith('FLOTILLA_') || name === 'NODE_TEST_CONTEXT') Reflect.deleteProperty(process.env, name);
 }
@@ -43,12 +43,12 @@ process.env['COMPILED_TESTS'] = compiledPath('');
 const { run } = await import('node:test');
 const { spec: Spec } = await import('node:test/reporters');
 
-// Node 20 hands its own execArgv on to the files; later ones take the option of the same name.
+// Node 20 passes process.execArgv to the test files. Later versions use the `execArgv` option.
 const execArgv = ['--enable-source-maps', '--require', join(ROOT, 'test/untracked-promises.cjs')];
 process.execArgv.push(...execArgv);
 
 const stop = new AbortController();
-// Each file under way listens.
+// Every running test file adds a listener.
 setMaxListeners(0, stop.signal);
 stopWithParent();
 await main(process.argv.slice(2));
@@ -70,7 +70,7 @@ async function main([first, ...rest]) {
   }
 }
 
-/** If `gathered`, short files share processes; the entry points of those are written to `folder`. */
+/** If `gathered` is true, short files share processes, whose entry points are written to `folder`. */
 async function runAll(files, gathered, folder) {
   const first = FIRST.filter((file) => files.includes(file));
   const alone = ALONE.filter((file) => files.includes(file));
@@ -92,7 +92,7 @@ async function runAll(files, gathered, folder) {
   const outcome = { passed: 0, failures: [], empty: [], durationsMs: new Map() };
   const shown = Readable.from(events(phases, outcome)).compose(new Spec());
   for await (const chunk of shown) process.stdout.write(chunk);
-  // Some of those who run tests keep only the end of the output, which may be the long report of one failure.
+  // List the failures last, because some CI systems keep only the end of the output.
   for (const failure of outcome.failures) fail(failure);
   const silent = shared.filter((file) => !outcome.durationsMs.has(file));
   const empty = [...outcome.empty, ...silent];
@@ -101,7 +101,7 @@ async function runAll(files, gathered, folder) {
   if (outcome.passed + outcome.failures.length === 0) fail('no test ran');
 }
 
-/** The events of all phases as one run, with one summary at the end: the sum of theirs. */
+/** Yields the events of all phases as a single run, followed by one combined summary. */
 async function* events(phases, outcome) {
   const summary = new Map();
   for (const { files, concurrency } of phases) {
@@ -116,7 +116,7 @@ async function* events(phases, outcome) {
     for await (const event of run(options)) {
       count(event, outcome);
       const figure = summaryFigure(event);
-      // The summary of one phase, in the form that later versions of Node add.
+      // Drop the per-phase summary event that newer Node versions emit.
       if (event.type === 'test:summary' && event.data.file === undefined) continue;
       if (figure === undefined) yield event;
       else summary.set(figure.name, (summary.get(figure.name) ?? 0) + figure.value);
@@ -135,7 +135,7 @@ function slowest({ durationsMs }) {
 
 function count(event, outcome) {
   if (event.type !== 'test:pass' && event.type !== 'test:fail') return;
-  // A file that holds no test is reported as one that passed, under its own name.
+  // Node reports a file without tests as a passed test named after the file.
   const { name, nesting, file, details } = event.data;
   const isFile = nesting === 0 && existsSync(resolve(name)) && /\.test\.m?[jt]s$/.test(name);
   if (!isFile && file !== undefined) {
@@ -147,7 +147,7 @@ function count(event, outcome) {
   else if (name.endsWith('.js')) outcome.empty.push(sourcePath(resolve(name)));
 }
 
-/** One line: the test, and the first and the last line of what went wrong. */
+/** Formats a failure as one line: the test name and the first and last lines of the error message. */
 function failureIn({ name, details: { error } }) {
   const lines = String(error?.message).trim().split('\n');
   const ends = [...new Set([lines[0], lines.at(-1)])].map((line) => line.slice(0, 200));
@@ -160,7 +160,7 @@ function summaryFigure(event) {
   return found === null ? undefined : { name: found[1], value: Number(found[2]) };
 }
 
-/** Test files, relative to the root, in a fixed order. */
+/** Returns the selected test files, relative to the root, in a fixed order. */
 function chosen(args) {
   const all = testFiles('test');
   if (isSelection(args)) return all.filter(SETS[args[0] ?? 'all']);
@@ -185,8 +185,8 @@ function isQuick(file) {
 }
 
 /**
- * One file for each folder of tests, which imports its files; that with the most files first, so that it is not
- * the last one alone.
+ * Writes one entry point per test directory, which imports its files. The largest directory comes first, so that it
+ * does not end up running alone at the end.
  */
 function gather(folder, speed, files) {
   const byFolder = new Map();
@@ -217,7 +217,7 @@ function fail(message) {
   process.exitCode ||= 1;
 }
 
-/** A signal, or the end of the npm that started us, ends the files under way too. */
+/** Aborts the running test files on a signal or when the parent npm process exits. */
 function stopWithParent() {
   for (const [signal, number] of Object.entries(SIGNAL_NUMBERS)) {
     process.on(signal, () => {

@@ -1,4 +1,4 @@
-/** The test sets, as paths from the root. A path that ends in a slash is a folder. */
+/** The test sets, as paths from the root. A path that ends in a slash is a directory. */
 
 /** `npm run test:long`: fault injection, simulation, upgrades and packaging. `npm test` runs all other files. */
 export const LONG = [
@@ -104,7 +104,7 @@ export const LONG = [
   'test/storage/log/segment-repairs.test.ts',
 ];
 
-/** Excluded from `npm run test:unit`: files that start processes or servers, sync disks often or search at random. */
+/** Excluded from `npm run test:unit`: files that start processes or servers, fsync often or are randomized. */
 export const SLOW = [
   'test/cli/',
   'test/client/aggregate.test.ts',

@@ -1,4 +1,4 @@
-/** The pages of docs/, for tests that do what they say. */
+/** Helpers for tests that run the examples in docs/. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -7,15 +7,18 @@ import { promisify } from 'node:util';
 import type { ClusterNode } from './processes/cluster-node.js';
 import { CommandProcess, ROOT } from './processes/command-process.js';
 
-/** A block of code on a page. */
+/** A fenced code block. */
 export interface Block {
   readonly language: string;
   readonly text: string;
-  /** The last program that is named above it, such as `bank.mjs`. */
+  /** The last file name mentioned above the block, such as `bank.mjs`. */
   readonly file: string;
 }
 
-/** The blocks of a page, such as `guides/jobs.md`, in which localhost:3000 is a node, and localhost:4000 its HTTP. */
+/**
+ * Returns the code blocks of a page, such as `guides/jobs.md`, with localhost:3000 and localhost:4000 replaced by the
+ * node's gRPC and HTTP addresses.
+ */
 export function blocksOf(page: string, { address }: Pick<ClusterNode, 'address'>): Block[] {
   const httpAddress = address.replace(/\d+$/, (port) => String(Number(port) + 1000));
   const text = readFileSync(join(ROOT, 'docs', page), 'utf8')
@@ -27,20 +30,20 @@ export function blocksOf(page: string, { address }: Pick<ClusterNode, 'address'>
   });
 }
 
-/** What the first program of a page prints that has these words. */
+/** Runs the first JavaScript block of a page that contains `words`, and returns its stdout. */
 export async function outputOf(page: string, words: string, node: Pick<ClusterNode, 'address'>): Promise<string> {
   const program = blocksOf(page, node).find(({ language, text }) => language === 'js' && text.includes(words));
   assert.ok(program !== undefined, `${page} has no program with ${words}`);
-  // From here `flotilla/client` is that of this checkout.
+  // With this working directory, `flotilla/client` resolves to this checkout.
   const options = ['--input-type=module', '--eval', program.text];
   return (await promisify(execFile)(process.execPath, options, { cwd: ROOT })).stdout;
 }
 
 /**
- * Saves the programs of a page, and enters its commands: each prints what stands there. `…` stands for any text in a
- * line, or for any lines.
- * @param folder where all of it happens; the package is in its node_modules, or in those of a folder above
- * @param command the file of the command line
+ * Saves the programs of a page, runs its commands and compares their output with the page. `…` matches any text,
+ * including several lines.
+ * @param folder The working directory. The package must be in its node_modules or those of a parent directory.
+ * @param command The path of the CLI executable.
  */
 export async function followPage(
   page: string,
@@ -58,7 +61,7 @@ export async function followPage(
     await enter(line.replace('npx flotilla', command).replace(/\bcurl /, 'curl -sS --fail '), output, options);
 }
 
-/** `^C` at the end of the output is pressed when all before it is there. */
+/** If the expected output ends in `^C`, sends SIGINT once the preceding output has been printed. */
 async function enter(
   line: string,
   output: string,

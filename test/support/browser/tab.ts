@@ -21,7 +21,7 @@ export function consoleUrl({ port, keys }: ClusterNode): string {
   return `${keys.length > 0 ? 'https' : 'http'}://127.0.0.1:${port + 1000}/`;
 }
 
-/** A page in a new browser session. Closing it fails after a script error, a policy violation or a foreign request. */
+/** A page in a new browser session. Disposal fails after a script error, CSP violation or external request. */
 export class Tab {
   readonly page: Page;
   readonly requests: string[] = [];

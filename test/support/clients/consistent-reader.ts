@@ -5,12 +5,12 @@ import { type ClusterNode, type EventClient, readThrough } from '../processes/cl
 import { until } from '../until.js';
 
 const READ_PERIOD_MS = 50;
-/** Reads that wait at a node that does not answer. */
+/** Limits the reads that can pile up on an unresponsive node. */
 const READS_UNDER_WAY_MAX = 200;
-/** After so many reads the next ones begin at what was newest before them. */
+/** The start position advances after this many reads. */
 const READS_PER_BEGINNING = 20;
 
-/** The newest event that any producer has been told of. */
+/** Tracks the newest event acknowledged to any producer. */
 export class Newest {
   id = '';
 
@@ -24,18 +24,17 @@ export class Newest {
 }
 
 /**
- * Puts one consistent read after another to one node, whether it answers or
- * not, and holds each against what was acknowledged before it was sent. Made
- * when something has been acknowledged.
+ * Continuously sends confirmed reads to one node, even if it does not respond, and checks that each returns all events
+ * acknowledged before it was sent. Must be created after the first acknowledgement.
  */
 export class ConsistentReader {
   readonly node: ClusterNode;
-  /** What was wrong, in words. */
+  /** Descriptions of the stale reads found. */
   readonly stale: string[] = [];
   answered = 0;
   private refused = 0;
   private readonly newest: Newest;
-  /** Where reads begin: acknowledged a while ago, so whoever does not know it is stale. */
+  /** The start position of reads. It was acknowledged earlier, so a node that lacks it is stale. */
   private beginning: string;
   private nextBeginning: string;
   private readonly expectations = new Set<{ readonly counter: number }>();
@@ -50,7 +49,7 @@ export class ConsistentReader {
     this.nextBeginning = newest.id;
     this.client = node.connect();
     this.reading = this.readOn();
-    // Its failure is told by stop().
+    // stop() rethrows the error.
     this.reading.catch(() => undefined);
   }
 
@@ -59,12 +58,12 @@ export class ConsistentReader {
     await until(`node ${this.node.actor} answers ${reads} more reads`, () => this.answered >= goal);
   }
 
-  /** How many reads under way must see this counter. */
+  /** Returns the number of in-flight reads that must see this counter. */
   waitFor(counter: number): number {
     return [...this.expectations].filter((expected) => expected.counter >= counter).length;
   }
 
-  /** Resolves with how many reads were not answered. */
+  /** Resolves with the number of failed reads. */
   async stop(): Promise<number> {
     this.stopping = true;
     await this.reading;
@@ -108,7 +107,7 @@ export class ConsistentReader {
     }
   }
 
-  /** A channel that has lost its node would wait longer and longer before it looks for it again. */
+  /** Replaces the client to avoid the gRPC channel's growing reconnect backoff. */
   private connectAgain(lost: EventClient): void {
     if (this.client !== lost || this.stopping) return;
     lost.close();

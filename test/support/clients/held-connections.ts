@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 
 /** Opens connections to a test's own node, and keeps them open. */
 export class HeldConnections {
-  /** The messages with which the node has refused some of them. */
+  /** The error messages of the connections that the node rejected. */
   readonly refusals: string[] = [];
   private readonly port: number;
   private readonly stream: string;
@@ -64,7 +64,7 @@ export class HeldConnections {
     this.open.push(socket);
   }
 
-  /** One on each port. */
+  /** Opens a connection that sends nothing, on both the gRPC and the HTTP port. */
   private silent(done: () => void): void {
     for (const port of [this.port, this.port + 1000])
       this.open.push(connect(port, '127.0.0.1', done).on('error', done).resume());

@@ -5,7 +5,7 @@ import { serviceOfNobody } from '../fakes/untouchable.js';
 
 const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
-/** HTTP servers whose service has some use cases, and refuses the others. */
+/** Starts HTTP servers on a stub service that implements the given operations and rejects all others. */
 export class HttpApis {
   readonly answered: (readonly [string, ErrorCode | 'OK'])[] = [];
   readonly defects: unknown[] = [];

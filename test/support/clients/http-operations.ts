@@ -3,9 +3,9 @@ import { apiRoutes } from '../../../src/http/routes/api-routes.js';
 import type { Operation, Route } from '../../../src/http/routes/route.js';
 import { serviceOfNobody } from '../fakes/untouchable.js';
 
-/** What can be asked of the API over HTTP, each with a path and the least that passes for a body. */
+/** An HTTP API operation, with a sample path and a minimal valid body. */
 export interface HttpOperation {
-  /** The same call over gRPC. */
+  /** The name of the equivalent gRPC method. */
   readonly call: string;
   readonly method: string;
   readonly path: string;
@@ -13,7 +13,7 @@ export interface HttpOperation {
   readonly body: string | undefined;
 }
 
-/** Those that the OpenAPI document tells of. */
+/** Returns the routes listed in the OpenAPI document, except WebSocket routes. */
 export function routesOfNobody(): (Route & { readonly operation: Operation })[] {
   return apiRoutes(serviceOfNobody()).flatMap((route) => {
     const { operation } = route;
@@ -34,7 +34,7 @@ export function httpOperations(): HttpOperation[] {
   });
 }
 
-/** With something in place of each name in braces. */
+/** Replaces each `{parameter}` in the path with a sample value. */
 export function pathLike(path: string): string {
   return path.replace(/\{\w+\}/g, '1.1');
 }

@@ -5,19 +5,19 @@ import { until } from '../until.js';
 
 const PERIOD_MS = 20;
 
-/** What a client does again and again, and how long each kind of call went without a success at most. */
+/** Repeats several kinds of client call and measures the longest time that each kind went without a success. */
 export class LongestGaps {
   private readonly connect: () => FlotillaClient;
   private readonly name: string;
   private readonly lastMs = new Map<string, number>();
   private readonly longestMs = new Map<string, number>();
-  /** When the last call that has succeeded began. */
+  /** The start time of the last successful call of each kind. */
   private readonly begunMs = new Map<string, number>();
   private readonly working: Promise<void>[] = [];
   private stopping = false;
   private endTail: () => Promise<unknown> = () => Promise.resolve();
 
-  /** `connect` makes a client: one for the calls that go on, and another for each single call. */
+  /** `connect` creates one long-lived client, and a new one for each "single produce" call. */
   constructor(name: string, connect: () => FlotillaClient) {
     this.name = name;
     this.connect = connect;
@@ -45,7 +45,7 @@ export class LongestGaps {
     this.endTail = () => tail.return();
   }
 
-  /** Resolves when every kind of call that begins now, or later, has succeeded. */
+  /** Resolves once a call of every kind that started after this point has succeeded. */
   async moving(): Promise<void> {
     const sinceMs = performance.now();
     await until('every kind of call succeeds', () => [...this.begunMs.values()].every((begunMs) => begunMs > sinceMs), {
@@ -53,13 +53,13 @@ export class LongestGaps {
     });
   }
 
-  /** Gaps count from now on. */
+  /** Resets the measurements. */
   begin(): void {
     this.longestMs.clear();
     for (const kind of this.lastMs.keys()) this.lastMs.set(kind, performance.now());
   }
 
-  /** In milliseconds, that which is under way included. */
+  /** The longest gap of each kind in milliseconds, including the current gap. */
   get longest(): Record<string, number> {
     const nowMs = performance.now();
     return Object.fromEntries(
@@ -72,7 +72,7 @@ export class LongestGaps {
 
   async stop(): Promise<void> {
     this.stopping = true;
-    // It may wait for an event that nobody produces any more.
+    // The tail may be waiting for an event that will never be produced.
     await this.endTail();
     await Promise.all(this.working);
   }

@@ -11,19 +11,19 @@ export interface PlainMemberOptions {
   readonly stream?: string;
   readonly group: string;
   readonly credit?: number;
-  /** What becomes of a delivery; undefined: nothing is answered. Default: it is done. */
+  /** Returns the settlement for a delivery, or undefined to leave it unsettled. Default: acknowledge it. */
   readonly answer?: (delivery: proto.Delivery) => Partial<proto.Settlement> | undefined;
   readonly onSettled?: (settled: proto.Settled) => void;
-  /** It reads its first deliveries, and nothing behind them. */
+  /** Stops reading from the gRPC stream after the first deliveries. */
   readonly stopsReading?: boolean;
 }
 
-/** A member of a group in plain protobuf, as any language would be one: it stays with the node that it was given. */
+/** A consumer that uses plain protobuf, like a client in another language. It only connects to the given node. */
 export class PlainMember {
-  /** How each of its streams has ended. */
+  /** The error that ended each of its gRPC streams. */
   readonly ends: FlotillaError[] = [];
   joins = 0;
-  /** Events that it has read. */
+  /** The number of events received. */
   received = 0;
   private readonly options: PlainMemberOptions;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
@@ -38,7 +38,7 @@ export class PlainMember {
     this.running = this.run();
   }
 
-  /** Rejects where a stream has ended with what does not say that it may join again. */
+  /** Rejects if any gRPC stream ended with a non-retryable error. */
   async stop(): Promise<void> {
     this.isStopped = true;
     this.call?.cancel();
@@ -53,7 +53,7 @@ export class PlainMember {
       const { stream = '', group } = this.options;
       const join = { stream, group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' };
       void call.send({ request: { $case: 'join', value: join }, credit: 0 });
-      // Nobody has to wait for the answer.
+      // Credit can be granted without waiting for the join response.
       void call.send({ request: undefined, credit: this.options.credit ?? 100 });
       try {
         await call.receive(({ response }) => this.take(call, response));

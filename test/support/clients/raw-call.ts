@@ -8,19 +8,19 @@ const TIMEOUT_MS = 30_000;
 export interface RawOutcome {
   /** Name of the gRPC status. */
   readonly status: string;
-  /** What the trailers say is our code. */
+  /** The Flotilla error code from the trailers. */
   readonly code: string | undefined;
   readonly message: string;
   readonly responses: number;
 }
 
-/** Calls a node with bytes of one's own choice, right or wrong. */
+/** Sends arbitrary bytes, valid or not, to a node's gRPC methods. */
 export class RawCaller {
   private readonly client: Client;
 
   private readonly headers: Readonly<Record<string, string>>;
 
-  /** `security`: where the cluster has a key. */
+  /** `security` is required if the cluster has a key. */
   constructor(node: ClusterNode, security: ChannelSecurity = NO_SECURITY) {
     const parts = channelPartsOf(security);
     const options = { 'grpc.max_send_message_length': -1, ...parts.options };
@@ -28,7 +28,7 @@ export class RawCaller {
     this.headers = security.headers;
   }
 
-  /** Sends messages to a method, such as `EventService/Append`, and waits for its end. */
+  /** Sends messages to a method, such as `EventService/Append`, and waits for the call to end. */
   async call(method: string, ...messages: readonly Uint8Array[]): Promise<RawOutcome> {
     const call = this.client.makeBidiStreamRequest(
       method.startsWith('/') ? method : `/flotilla.v1.${method}`,

@@ -9,36 +9,36 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { Webhook } from 'standardwebhooks';
 
-/** A request that came to a receiver. */
+/** A recorded webhook request. */
 export interface Received {
-  /** The header `webhook-id`. */
+  /** The `webhook-id` header. */
   readonly id: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
 }
 
-/** What it answers: a status, or by itself. */
+/** An HTTP status, or a function that writes the response. */
 type Answer = number | ((response: ServerResponse) => void);
 
-/** A target of webhooks in this process. */
+/** An in-process webhook endpoint. */
 export class Receiver {
-  /** All that have come, in order. */
+  /** All requests received, in order. */
   readonly requests: Received[] = [];
-  /** Requests that it has at the same time, at most. */
+  /** The peak number of concurrent requests. */
   mostAtOnce = 0;
-  /** That were made to it. */
+  /** The number of connections accepted. */
   connections = 0;
   private readonly server: Server;
   private atOnce = 0;
 
   private constructor(answer: (request: Received, count: number) => Answer | Promise<Answer>) {
     this.server = createServer((request, response) => void this.take(request, response, answer));
-    // A test that has failed ends all the same.
+    // Let the process exit even if a failed test does not stop the server.
     this.server.unref();
     this.server.on('connection', () => this.connections++);
   }
 
-  /** `answer` is told how many requests have come, this one included. */
+  /** `answer` receives the request and the number of requests so far, including this one. */
   static async start(
     answer: (request: Received, count: number) => Answer | Promise<Answer> = () => 204,
     port = 0,
@@ -85,7 +85,7 @@ export class Receiver {
   }
 }
 
-/** The body, as a receiver that follows Standard Webhooks takes it. Throws where it is not signed with the secret. */
+/** Verifies the Standard Webhooks signature and returns the parsed body. Throws if the signature is invalid. */
 export function verified({ body, headers }: Received, secret: string): unknown {
   return new Webhook(secret).verify(body, headers as Record<string, string>);
 }

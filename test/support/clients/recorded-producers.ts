@@ -16,15 +16,14 @@ interface Acknowledged {
 }
 
 /**
- * Produces event after event, each with data of its own, and records what the
- * producer was told of it: what a correct cluster may hold afterwards follows
- * from that alone.
+ * Continuously produces events with unique data and records each outcome. The outcomes alone determine what a correct
+ * cluster may contain afterwards.
  */
 export class RecordedProducers {
   readonly acknowledged = new Map<string, Acknowledged>();
-  /** Refused, and certainly not in the stream. */
+  /** Rejected events, which must not be in the stream. */
   readonly refused = new Map<string, FlotillaError>();
-  /** Perhaps in the stream. */
+  /** Events with an unknown outcome, which may be in the stream. */
   readonly unknown = new Map<string, FlotillaError>();
   private readonly produce: (event: EventInput) => Promise<Receipt>;
   private readonly name: string;
@@ -45,11 +44,11 @@ export class RecordedProducers {
     this.produce = produce;
     this.name = options.name ?? 'event';
     this.workers = Array.from({ length: options.workers }, () => this.work(options.isPaced === true && !IS_SOAK));
-    // Their failure is told by stop(); until then it must not count as unhandled.
+    // stop() rethrows worker errors. Until then, they must not count as unhandled rejections.
     for (const worker of this.workers) worker.catch(() => undefined);
   }
 
-  /** Waits until so many more have been acknowledged. */
+  /** Waits until `events` more events have been acknowledged. */
   async progress(events: number): Promise<void> {
     const goal = this.acknowledged.size + events;
     const isReached = (): boolean => {
@@ -62,20 +61,20 @@ export class RecordedProducers {
     });
   }
 
-  /** No further events; resolves when each has its answer. */
+  /** Stops producing and waits for the outcomes of in-flight events. */
   async stop(): Promise<void> {
     this.stopping = true;
     await Promise.all(this.workers);
   }
 
-  /** Holds all that a node gives out against what the producers were told. */
+  /** Checks a node's complete event dump for gaps and against the recorded outcomes. */
   verify(dump: readonly DumpedEvent[]): void {
     for (const [position, { id }] of dump.entries())
       assert.equal(counterOf(id), position + 1, `the counters have no gap: ${id} is event ${position + 1}`);
     this.verifyOwn(dump);
   }
 
-  /** The same for what these producers have sent, whatever else there is. */
+  /** Checks only these producers' events against the recorded outcomes, and ignores all others. */
   verifyOwn(events: readonly DumpedEvent[]): void {
     const own = events.filter(({ namespace }) => namespace === `/${this.name}`);
     const found = new Map(own.map(({ id, data }) => [data, id]));

@@ -2,7 +2,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import type { Cluster } from '../processes/cluster.js';
 import { until } from '../until.js';
 
-/** Waits until the running nodes have the replicas that the catalogue gives them, evenly, and no others. */
+/** Waits until replicas are balanced and each running node stores as many as the catalogue assigns to it. */
 export async function hasItsShare(cluster: Cluster, client: FlotillaClient): Promise<void> {
   let held: number[] = [];
   const stored = (): string => cluster.running.map((node) => `${node.actor}: ${node.storedGroups().join()}`).join('; ');
@@ -11,9 +11,9 @@ export async function hasItsShare(cluster: Cluster, client: FlotillaClient): Pro
     async () => {
       const streams = await client.streams();
       held = cluster.running.map(({ actor }) => streams.filter(({ actorIds }) => actorIds.includes(actor)).length);
-      // Moves that a restarting member has held back begin when it is linked again.
+      // Moves that were delayed by a restarting member start once it reconnects.
       if (Math.max(...held) - Math.min(...held) > 1) return false;
-      // Group 0 is on every node, too.
+      // Every node also stores group 0.
       return cluster.running.every((node, position) => node.storedGroups().length === (held[position] ?? 0) + 1);
     },
     { state: () => `${held.join()} replicas in the catalogue; on disk ${stored()}` },

@@ -18,7 +18,7 @@ export const GROUP_SETTINGS: GroupSettings = {
   maxInFlightPerMember: 1000,
 };
 
-/** The group `a`, which has just been made. */
+/** Returns a newly created consumer group named `a`. */
 export function groupAt(position: number): ConsumerGroup {
   const groups = new ConsumerGroups();
   groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position }, counter(1));
@@ -37,7 +37,7 @@ export const WEBHOOK: Webhook = {
   incarnation: '',
 };
 
-/** One without data. */
+/** Returns an event with empty data. */
 export function openEvent(at: number, namespace = '/a'): OpenEvent {
   const id = { counter: counter(at), actor: actorId(1) };
   const nothing = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };

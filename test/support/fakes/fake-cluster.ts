@@ -1,4 +1,4 @@
-/** Clients against nodes that answer what a test says; all of them end with the test. */
+/** Creates scripted fake nodes and clients for them, and closes both after each test. */
 import assert from 'node:assert/strict';
 import { afterEach } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';

@@ -9,7 +9,7 @@ import {
 } from '../../../src/event/index.js';
 import { eventsOf, type PackedBody, type proto } from '../../../src/wire/index.js';
 
-/** The log that the fake nodes of one cluster share: what is appended is committed at once. */
+/** The log shared by the fake nodes of one cluster. Appends commit immediately. */
 export class FakeLog {
   readonly batches: StoredBatch[] = [];
   incarnation = 'f'.repeat(32);
@@ -29,7 +29,7 @@ export class FakeLog {
     return last === undefined ? 1 : last.baseCounter + last.count;
   }
 
-  /** As a stream does it: once, and only as the next batch of its producer. */
+  /** Deduplicates batches and rejects sequence gaps, like a real stream. */
   appendStamped(packed: PackedBody, actor: number, stamp: proto.ProducerStamp): proto.Receipt {
     const { producerId, sequence } = stamp;
     const known = this.producers.get(producerId) ?? [];
@@ -44,7 +44,7 @@ export class FakeLog {
     return receipt;
   }
 
-  /** Forgets all producers. */
+  /** Expires all producers. */
   forget(): void {
     this.producers.clear();
   }

@@ -19,9 +19,8 @@ import { freePort } from '../processes/free-ports.js';
 import type { FakeLog } from './fake-log.js';
 
 /**
- * What a node does with a batch: append and acknowledge it; answer with a
- * failure; append it without an answer; keep silent; end the whole stream;
- * answer later (a promise).
+ * How the node handles a batch: append and acknowledge it, append it without responding, ignore it, respond with a
+ * failure, end the gRPC stream with an error, or crash. `onBatch` can return a promise to delay the response.
  */
 export type Verdict =
   | 'append'
@@ -31,7 +30,7 @@ export type Verdict =
   | { end: FlotillaError }
   | 'kill';
 
-/** A node in this process that speaks the real protocol over a real port, and can be told to misbehave. */
+/** An in-process node that speaks the real protocol on a real port and can be scripted to misbehave. */
 export class FakeNode {
   readonly actor: number;
   readonly log: FakeLog;
@@ -39,22 +38,22 @@ export class FakeNode {
   clusterId = 'c'.repeat(32);
   /** Every batch that arrived, in order. */
   readonly received: { count: number; bytes: number; stamp: proto.ProducerStamp }[] = [];
-  /** Emits 'batch' for each of them. */
+  /** Emits 'batch' for each batch received. */
   readonly arrivals = new EventEmitter();
   readonly reads: proto.ReadRequest[] = [];
   onBatch: (packed: PackedBody, position: number) => Verdict | Promise<Verdict> = () => 'append';
   onRead: (request: proto.ReadRequest, position: number) => void = () => undefined;
   onGet: (id: string) => void = () => undefined;
-  /** Batches that one read message carries. */
+  /** The maximum number of batches in one read response. */
   batchesPerMessage = 64;
-  /** Ends the connection of a read by killing it after so many messages. */
+  /** Kills the node after a read has sent this many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
-  /** What a read with local consistency sees, if the node is behind. */
+  /** If set, reads with local consistency use this log, as on a lagging node. */
   staleLog: FakeLog | undefined;
   /** Set it to false before `start` for a node older than 0.2.0. */
   multiplexes = true;
-  /** Connections that have made a call, closed ones included. */
+  /** The number of connections that have made a call, including closed ones. */
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
@@ -131,14 +130,14 @@ export class FakeNode {
     return this;
   }
 
-  /** Like SIGKILL: connections break, nothing is said. */
+  /** Drops all connections without notice, like SIGKILL. */
   async kill(): Promise<void> {
     const server = this.server;
     this.server = undefined;
     await server?.close(0);
   }
 
-  /** Tells its producers where the leader is. */
+  /** Sends a leader notice to all connected producers. */
   announce(leader: NonNullable<FakeNode['leader']>): void {
     this.leader = leader;
     for (const stream of this.producing) this.tell(stream, leader);
@@ -158,7 +157,7 @@ export class FakeNode {
     call?.sendHeaders();
     if (this.leader !== undefined) this.tell(stream, this.leader);
     const answers: Promise<void>[] = [];
-    // What keeps one stream's batches in order: behind a refused one no other is taken in.
+    // To preserve order, a NO_LEADER rejection also applies to all later batches on this gRPC stream.
     let refusal: Verdict | undefined;
     try {
       await stream.receive((request) => {
@@ -240,7 +239,7 @@ export class FakeNode {
     const atMost = request.endAt === '' ? Number.POSITIVE_INFINITY : parseEventId(request.endAt, 'end_at').counter;
     const { backwards } = request;
     const log = request.consistency === proto.Consistency.LOCAL ? (this.staleLog ?? this.log) : this.log;
-    // Of a backwards read: what there is when it begins.
+    // A backwards read only sees the batches that exist when it starts.
     const batches = backwards ? log.batches.toReversed() : log.batches;
     let left = request.limit === 0 ? Number.POSITIVE_INFINITY : request.limit;
     let messages = 0;
@@ -271,7 +270,7 @@ export class FakeNode {
           limit: left,
         })) {
           if (messages >= this.breakReadAfterMessages) {
-            // Let the queued answers leave first.
+            // Flush the queued responses first.
             await sleep(10);
             await nextTurn();
             await nextTurn();
@@ -295,7 +294,7 @@ export class FakeNode {
 
 type Content = Extract<proto.ReadResponse['content'], { $case: 'events' | 'batches' }>;
 
-/** Whole batches packed, parts of batches as plain events, in order. */
+/** Builds read responses in order: whole batches stay packed, and partial batches become plain events. */
 function contentsOf(
   batches: readonly StoredBatch[],
   {

@@ -1,7 +1,7 @@
 import { type ActorId, FlotillaError, type Member } from '../../../src/base/index.js';
 import type { GroupObserver } from '../../../src/raft-group/index.js';
 
-/** What an observer was told, for the asking. */
+/** Records observer notifications for assertions. */
 export class Observed implements GroupObserver {
   readonly roles: string[] = [];
   campaigns = 0;
@@ -25,7 +25,7 @@ export class Observed implements GroupObserver {
   }
 }
 
-/** What became of a promise so far, without waiting for it. */
+/** The current state of a promise, readable synchronously. */
 export interface Fate<Result> {
   state: 'pending' | 'resolved' | 'rejected';
   value?: Result;

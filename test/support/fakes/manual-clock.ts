@@ -5,9 +5,9 @@ interface Planned {
   readonly run: () => void;
 }
 
-/** Time that passes when the test says so. */
+/** A clock that the test advances manually. */
 export class ManualClock implements Clock {
-  /** What an operator does to the time of day. */
+  /** Shifts the wall clock without affecting monotonic time. */
   utcOffsetMs = 0;
   private now = 0;
   private planned: Planned[] = [];
@@ -39,7 +39,7 @@ export class ManualClock implements Clock {
     return this.planned.length;
   }
 
-  /** Runs what was to run soon, once. True where there was anything. */
+  /** Runs the callbacks queued by `soon`, but not those that they queue. Returns whether there were any. */
   runSoon(): boolean {
     const due = this.soonQueue;
     this.soonQueue = [];
@@ -47,7 +47,7 @@ export class ManualClock implements Clock {
     return due.length > 0;
   }
 
-  /** Lets time pass without running a timer, as in a process that stands still. */
+  /** Advances time without running timers, as in a stalled process. */
   stall(passedMs: number): void {
     this.now += passedMs;
   }

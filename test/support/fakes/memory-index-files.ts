@@ -14,7 +14,7 @@ export class MemoryIndexFiles {
   files = new Map<string, MemoryFile>();
   /** The changes so far, such as `rename merge.tmp`. */
   readonly changes: string[] = [];
-  /** The process hangs before making more changes than this. */
+  /** Once this many changes have been made, further ones hang. */
   changesMax = Number.POSITIVE_INFINITY;
   isFull = false;
   reads = 0;
@@ -81,7 +81,7 @@ export class MemoryIndexFiles {
 
 const directories = new WeakMap<GroupDisk, MemoryIndexFiles>();
 
-/** Storage in memory for streams, which also need an index folder. */
+/** In-memory storage for streams, which also need an index directory. */
 export class MemoryStreamStorage extends MemoryStorage {
   /** Small, so that a few events fill a memory table. */
   segmentBytes = 4096;
