@@ -4,28 +4,25 @@ import type { Logger } from '../raft-group/index.js';
 import type { OnAnswered } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
 
-/** Calls that change what there is beside events, copy all of it, or are about who may call. */
+/** Matches calls that change configuration, copy all data or manage access. */
 const ADMINISTRATIVE =
   /\.((Access|Backup)Service\/|(Channel|Cluster|Group|Schedule|Stream|Webhook)Service\/(?!Get|List|Consume))/;
 
-/** The other calls of these services are routine work of clients. */
+/** Only these projection and snapshot calls are audited. The others are routine client work. */
 const DERIVED_CHANGE = /\/((Reset|Delete)Projection|DiscardSnapshots)$/;
 
-/** What a request names, by these fields: the rest of it may be large, or secret. */
+/** The request fields to log. The rest of a request may be large or secret. */
 const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
 const SUBJECT_LENGTH = 100;
 
-/** Failures that are alike are told again after this time. */
+/** The minimum time between log lines for identical failures. */
 const QUIET_MS = 60_000;
 
-/**
- * Tells who has done what to the cluster, and who was refused: a line for each call; for failures that are alike one a
- * minute.
- */
+/** Logs administrative calls and rejected callers, one line per call. Identical failures are logged once a minute. */
 export class AuditLog {
   private readonly logger: Logger;
   private readonly status: Pick<StatusLog, 'tell'> | undefined;
-  /** When failures of a kind were told last. */
+  /** The time at which each kind of failure was last logged. */
   private readonly told = new Map<string, number>();
 
   constructor(logger: Logger, status?: Pick<StatusLog, 'tell'>) {
@@ -45,7 +42,7 @@ export class AuditLog {
         ? 'logins'
         : 'administration';
     this.status?.tell(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });
-    // Anybody can make as many failing calls as they like.
+    // Limit the log rate, because anyone can make any number of failing calls.
     if (code !== 'OK' && !this.isNews(`${peer.replace(/:\d+$/, '')} ${principal} ${method} ${code}`)) return;
     if (isRefusal) this.logger.warn(fields, 'request rejected');
     else this.logger.info(fields, 'administrative request');
@@ -61,7 +58,7 @@ export class AuditLog {
   }
 }
 
-/** The request may be anything that an outsider has sent: only short texts and numbers are taken from it. */
+/** Extracts only numbers and truncated strings, because the request is untrusted. */
 function subjectOf(request: unknown): Record<string, string | number> {
   const subject: Record<string, string | number> = {};
   for (const name of SUBJECTS) {

@@ -1,7 +1,7 @@
 import { BUDGET_NAMES, type BudgetName, type BudgetUse } from '../base/index.js';
 import type { Metrics } from '../telemetry/index.js';
 
-/** Copies the use of each budget into the gauges at each scrape. */
+/** Updates the usage and limit gauges of each budget on every scrape. */
 export function mirrorBudgets(metrics: Metrics, budgets: Readonly<Record<BudgetName, BudgetUse>>): void {
   metrics.onCollect(() => {
     for (const name of BUDGET_NAMES) {

@@ -26,10 +26,10 @@ import { QuarantinedReplicas } from './quarantined-replicas.js';
 import type { SpokenVersions } from './spoken-versions.js';
 import { VERSION } from './version.js';
 
-/** Hears that this node has begun to lead a stream; undefined: the cluster. */
+/** Called when this node becomes the leader of a stream, or of group 0 if `stream` is undefined. */
 export type OnElected = (term: number, stream: string | undefined) => void;
 
-/** What a node says that is no member any more. */
+/** The message that a node reports after its removal from the cluster. */
 export const REMOVED = 'this node was removed from the cluster: stop it; it can rejoin with an empty data directory';
 
 export interface ClusterMemberOptions
@@ -38,14 +38,14 @@ export interface ClusterMemberOptions
   readonly self: Member;
   readonly founded: Founded;
   readonly versions: SpokenVersions;
-  /** Goes on telling nodes that start who is in the cluster. */
+  /** Keeps reporting the cluster's members to starting nodes. */
   readonly formation: Formation;
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * A node in its cluster: its links to the others, its part in each group, and what it knows of the members. The groups
- * are stored here already; nothing is dialled or decided before {@link start}.
+ * A node's cluster runtime: its peer links, its Raft groups and its view of the members. The Raft groups must already
+ * exist in storage. It opens no connection and runs no Raft group until {@link start}.
  */
 export class ClusterMember {
   readonly links: PeerLinks;
@@ -91,7 +91,7 @@ export class ClusterMember {
       },
       events: countedEvents(metrics, () => replication),
       checkBody: (body) => inTurns(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
-      // A peer says where it is: perhaps elsewhere than the cluster's state does.
+      // A peer's hello may report a different address from the one in the cluster state.
       onCaller: () => {
         replication.peerCalled();
         formation.setMembers(
@@ -126,7 +126,7 @@ export class ClusterMember {
     });
   }
 
-  /** As far as this node knows them; itself among them. */
+  /** The known members, including this node. */
   get members(): readonly Member[] {
     return this.known.members;
   }
@@ -147,7 +147,7 @@ export class ClusterMember {
     return this.quarantined.has(DEFAULT_GROUP) ? this.replication.cluster.group : this.stream.group;
   }
 
-  /** Why this node knows no leader of the stream `default`, in sentences for people; none where it does. */
+  /** Human-readable reasons why this node knows no leader for the stream `default`. Empty if it knows one. */
   reasonsLeaderless(): string[] {
     const { self } = this.options;
     const { leader, membership } = this.readinessGroup;
@@ -170,7 +170,7 @@ export class ClusterMember {
     return divergedReplicas(this.replication);
   }
 
-  /** What an operator should see to, one sentence each. */
+  /** Problems that need an operator's attention, one sentence each. */
   get warnings(): readonly string[] {
     return [
       ...this.replication.groups.clockWarnings,
@@ -181,7 +181,7 @@ export class ClusterMember {
     ];
   }
 
-  /** The node is ready all the same: it serves its other streams, and those that others have. */
+  /** Only a warning, because the node still serves its other streams and forwards calls for remote ones. */
   private get leaderlessStreams(): string[] {
     const { streams, cluster } = this.replication;
     const names = [...streams.all]
@@ -195,7 +195,9 @@ export class ClusterMember {
     return [`no leader is known for these streams: ${named.join(', ')}${more}`];
   }
 
-  /** Nobody is missing in a cluster of one: such a node would never say that it does not look for its peers. */
+  /**
+   * Warns that a single-member cluster ignores `--peer-addr`. No member is missing, so nothing else would report it.
+   */
   get ignoredPeers(): string[] {
     const { config, founded } = this.options;
     const { peerAddresses } = config;
@@ -211,10 +213,10 @@ export class ClusterMember {
     this.electionListeners.push(listener);
   }
 
-  /** See `Streams` of src/service. */
+  /** See `Streams` in src/service. */
   findStream(name: string): Stream | undefined {
     this.requireNotDiverged(name);
-    // Before the catalogue has any.
+    // The default stream is available even before the catalogue lists it.
     if (name === DEFAULT_STREAM && !this.quarantined.has(DEFAULT_GROUP)) return this.stream;
     const { replication, options } = this;
     const stream = replication.streamNamed(name);
@@ -231,7 +233,7 @@ export class ClusterMember {
     throw this.elsewhere(entry);
   }
 
-  /** A diverged replica would serve events whose ids the leader has given to others. */
+  /** A diverged replica would serve events under ids that the leader has assigned to other events. */
   private requireNotDiverged(name: string): void {
     const { replication } = this;
     const stream = name === DEFAULT_STREAM ? replication.streams.get(DEFAULT_GROUP) : replication.streamNamed(name);
@@ -240,7 +242,7 @@ export class ClusterMember {
     throw new FlotillaError('NOT_READY', describeDivergence(replication, id, divergence).report);
   }
 
-  /** The refusal by which a call is passed on to the other members that have a stream. */
+  /** Returns the error that makes the service forward a call to other members, trying connected ones first. */
   elsewhere(entry: CatalogueEntry): StreamElsewhere {
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
     const others = this.members.filter(({ actor }) => actor !== this.options.self.actor);
@@ -250,7 +252,7 @@ export class ClusterMember {
     );
   }
 
-  /** `hasLetGo` asks another member: see `Replication.hasLetGo`. */
+  /** `hasLetGo` queries another member. See `Replication.hasLetGo`. */
   start(hasLetGo: (actor: ActorId, seat: Seat, group?: GroupId) => Promise<boolean>): void {
     const { logging, metrics, config, founded, self } = this.options;
     const { storage, space, directory } = this.options.data;
@@ -265,7 +267,7 @@ export class ClusterMember {
       logger.info({ address: self.address, known: seat.address }, message);
     }
     this.follow(replication.cluster.state);
-    // Links to new members stand before a configuration names them.
+    // Registered first, so that links to a new member exist before any Raft configuration lists it.
     replication.cluster.onChange((state) => this.follow(state));
     replication.start();
     links.start();
@@ -304,7 +306,7 @@ export class ClusterMember {
     clearTimeout(this.farewell);
   }
 
-  /** Links to new members stand as soon as they are known, and those to members that have left for a while longer. */
+  /** Applies a cluster state. Links to new members open immediately, and links to removed ones close after a delay. */
   private follow(state: ClusterState): void {
     const { known, links } = this;
     const { versions, formation, founded, self, onFatal } = this.options;
@@ -325,14 +327,14 @@ export class ClusterMember {
   }
 }
 
-/** What the node knew when it was stopped, or was told when the cluster formed. */
+/** The members known at the last shutdown or, failing that, from cluster formation. */
 function toldOf({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
   const { cluster: noted } = data.directory.known;
   const told = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
   return told.members.length === 0 ? { ...told, members: [self] } : told;
 }
 
-/** This node's part in each group. Nothing is decided before it is started. */
+/** Creates this node's replication layer, which stays idle until it is started. */
 function replicationOver(
   links: PeerLinks,
   options: ClusterMemberOptions,
@@ -367,7 +369,7 @@ function replicationOver(
     self: { ...self, versions: versions.range },
     transport: countedTransport(metrics, links),
     clock: options.environment.clock,
-    // Drawn with each append that a follower takes: randomInt keeps random bytes in stock.
+    // Called for every append on a follower. `randomInt` is fast because it caches random bytes.
     random: () => randomInt(2 ** 48 - 1) / 2 ** 48,
     activeVersion: versions,
     settings: {
@@ -386,7 +388,7 @@ function replicationOver(
   return replication;
 }
 
-/** A new replica serves once it has caught up, and a replica that moves away for as long as the group needs it. */
+/** A new replica serves once it has caught up. A departing replica serves for as long as its Raft group needs it. */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
   const { votes, isReplaying, takesPart } = replica.group.members;

@@ -37,25 +37,25 @@ import { within } from './within.js';
 
 type ServingParts = Omit<NodeParts, 'environment'>;
 
-/** What the doors lead to. */
+/** The node operations that the API servers call. */
 export interface Inside {
-  /** See `Streams` of src/service. */
+  /** See `Streams` in src/service. */
   findStream(name: string): Stream | undefined;
   seekStream(name: string): Promise<Stream>;
   addressOf(actor: number | undefined): string | undefined;
   view(): ClusterView;
   readonly accounts: KnownAccounts;
   readiness(): Readiness;
-  /** Throws NOT_READY while the node starts. */
+  /** Throws NOT_READY while the node is starting. */
   requireFormation(): Formation;
-  /** Throws NOT_READY while the cluster forms. */
+  /** Throws NOT_READY while the cluster is forming. */
   requireMember(): ClusterMember;
   fail(error: unknown): void;
 }
 
-/** Everything by which others reach a node: gRPC for clients and nodes, HTTP for programs without it and for probes. */
+/** A node's API servers: gRPC for clients and peers, and HTTP for other clients and health probes. */
 export class Doors {
-  /** What they all open to. */
+  /** The transport-independent service that both servers call. */
   readonly service: Service;
   private readonly config: NodeParts['config'];
   private readonly server: RpcServer;
@@ -131,29 +131,29 @@ export class Doors {
     return this.server.local;
   }
 
-  /** Binds the gRPC port; returns it. */
+  /** Binds the gRPC port and returns its number. */
   async listen(): Promise<number> {
     return await this.server.listen(this.config.host, this.config.port);
   }
 
-  /** Binds the HTTP port; returns it, or undefined where there is none. */
+  /** Binds the HTTP port and returns its number, or undefined if HTTP is disabled. */
   async listenHttp(): Promise<number | undefined> {
     const { host, httpPort } = this.config;
     return httpPort === undefined ? undefined : await this.http.listen(host, httpPort);
   }
 
-  /** Called when an API key was revoked, or a user has another password or is gone. */
+  /** Called after an API key is revoked, a password is changed or a user is deleted. */
   reauthenticate(): void {
     this.server.reauthenticate();
     this.http.reauthenticate();
   }
 
-  /** What the health service says from now on. */
+  /** Sets the status that the gRPC health service reports. */
   setServing(serving: boolean): void {
     this.server.setServing(serving);
   }
 
-  /** Refuses events from now on; resolves when those under way are answered, or that takes too long. */
+  /** Rejects new appends. Resolves when those in flight have completed, or after a timeout. */
   async drain(refusal: FlotillaError): Promise<void> {
     await within(LIMITS.drainMs, this.service.intake.drain(refusal));
   }

@@ -1,3 +1,5 @@
+/** Configures, starts and stops a node, either as a server or embedded in an application. */
+
 export type { Caller, NewBatch, ReadPart, ReadRequest, Receipt, Service } from '../service/index.js';
 export { unrestricted } from '../service/index.js';
 export type { Logging, Metrics } from '../telemetry/index.js';

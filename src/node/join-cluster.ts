@@ -9,8 +9,8 @@ import type { Membership } from '../wire/index.js';
 import type { NodeParts } from './node-parts.js';
 
 /**
- * Creates the two Raft groups that every member has, and then records the membership. On later starts, it only replaces
- * those of the two that were quarantined.
+ * Creates the two Raft groups that every member has, then records the membership. On later starts, it only recreates
+ * either one if it was quarantined.
  */
 export async function joinCluster({ storage, directory }: NodeParts, self: Member, founded: Founded): Promise<void> {
   const { clusterId } = founded;

@@ -6,17 +6,17 @@ import { type Credentials, whenExpired } from '../rpc/server.js';
 import type { TokenKeys } from '../security/index.js';
 import { authenticate } from '../service/index.js';
 
-/** The API keys and users of the cluster, as far as this node has heard of them. */
+/** This node's view of the cluster's API keys and users. */
 export class KnownAccounts {
   private accounts: Accounts = { apiKeys: [], users: [] };
-  /** The node knows all accounts that were made before it started. */
+  /** Whether the node knows all accounts that were created before it started. */
   private hasCaughtUp = false;
   private isStopped = false;
   private cancelExpiry: () => void = () => undefined;
 
   /**
-   * Throws UNAUTHENTICATED. That is final for a client, so a node that has not caught up since its start throws
-   * NOT_READY for a credential that it does not take.
+   * Throws UNAUTHENTICATED for an invalid credential. Clients do not retry that, so a node that has not caught up since
+   * it started throws NOT_READY instead.
    */
   authenticate(credentials: Credentials, tokens: TokenKeys): Caller {
     try {
@@ -34,7 +34,7 @@ export class KnownAccounts {
     cluster.onChange(({ apiKeys, users }) => {
       if (apiKeys === this.accounts.apiKeys && users === this.accounts.users) return;
       this.accounts = { apiKeys, users };
-      // Not within the turn of the group: calls that end may ask something of it.
+      // Defer the callback, because the calls that it ends may reenter the Raft group.
       setImmediate(() => this.tell(onChange));
     });
     void this.catchUp(cluster);
@@ -45,7 +45,10 @@ export class KnownAccounts {
     this.cancelExpiry();
   }
 
-  /** Tells now, and again when the next rotated secret ends: a call that began before the rotation has no timer. */
+  /**
+   * Calls `onChange` now and again when the next rotated secret expires, because a call that started before the
+   * rotation has no expiry timer.
+   */
   private tell(onChange: () => void): void {
     this.cancelExpiry();
     if (this.isStopped) return;

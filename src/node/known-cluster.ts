@@ -3,9 +3,9 @@ import { ClusterMachine, type ClusterState } from '../machine/cluster/index.js';
 import { isAdmitted, type RecoveredGroup } from '../raft-group/index.js';
 import type { IndexedMembership } from '../wire/index.js';
 
-/** What a node knows of its cluster's members: by group 0, and until that tells, by what it was told when it joined. */
+/** This node's view of the members. It comes from group 0 or, until that has caught up, from the join response. */
 export class KnownCluster {
-  /** Changed by {@link follow} alone. */
+  /** Only {@link follow} changes it. */
   members: readonly Member[];
   vouchers: readonly Voucher[];
   private readonly self: Member;
@@ -16,21 +16,21 @@ export class KnownCluster {
     this.vouchers = told.vouchers;
   }
 
-  /** Whether the members, as they are known, have this node. */
+  /** Whether this node is among the known members. */
   get hasSelf(): boolean {
     return this.isAmong(this.members);
   }
 
   /**
-   * Takes over a state of the cluster. Returns all nodes that this one is to be linked with: those that have just left
-   * are to hear of it, and those that took this node in stay while it catches up on states from before that.
+   * Applies a cluster state and returns the nodes to keep links to. These include members that just left, so that they
+   * learn of their removal, and the members from the join response while this node replays older states.
    */
   follow({ clusterId, members, vouchers }: ClusterState): readonly Member[] {
-    // Before the founding record has taken effect the state names no members.
+    // The state has no members until the founding record is applied.
     if (clusterId === '') return this.members;
     const isMember = this.isAmong(members);
     if (isMember || vouchers.length > this.vouchers.length) this.vouchers = vouchers;
-    // Where both name an actor, the newer counts: what was known before, while this node catches up.
+    // If both lists have an actor, the newer entry wins. While this node catches up, its own list is the newer one.
     const [older, newer] = isMember ? [this.members, members] : [members, this.members];
     const all = [...new Map([...older, ...newer].map((member) => [member.actor, member])).values()];
     this.members = isMember ? members.map(({ actor, instance, address }) => ({ actor, instance, address })) : all;
@@ -43,8 +43,8 @@ export class KnownCluster {
 }
 
 /**
- * The nodes that had been members before the configuration that is known to be committed. A later one may name more:
- * one of these may lead the cluster by now, and only a leader can tell that it is committed.
+ * The instances that were removed as of the last configuration known to be committed. Those that a later configuration
+ * removes are excluded: only a leader knows whether it is committed, and one of them may be that leader.
  */
 export function instancesBefore({ memberships, commitIndex }: RecoveredGroup): string[] {
   const instancesOf = ({ membership }: IndexedMembership): string[] =>

@@ -8,7 +8,7 @@ const POLL_MS_MAX = 250;
 /** Decides whether a member can serve requests, including those that need the cluster's catalogue or a leader. */
 export class MemberReadiness {
   private readonly member: ClusterMember;
-  /** Since it started, the node has applied all metadata that the cluster had committed. */
+  /** Whether the node has caught up with the committed cluster metadata since it started. */
   private hasCaughtUp = false;
 
   constructor(member: ClusterMember) {

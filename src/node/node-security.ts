@@ -5,23 +5,23 @@ import { CertificateAuthority, TokenKeys } from '../security/index.js';
 import { isWildcard } from './config/addresses.js';
 import type { ServerConfig } from './config/index.js';
 
-/** What a node makes of the cluster's key, anew at each start and every day. */
+/** The credentials that a node derives from the cluster key at startup. Its certificates are renewed daily. */
 export interface NodeSecurity {
-  /** What it shows to those who dial it. */
+  /** The certificates presented on incoming connections. */
   readonly certificates: ServerCertificates;
-  /** Secures the connections that the node dials. */
+  /** Secures outgoing connections. */
   readonly channel: ChannelSecurity;
   readonly tokens: TokenKeys;
   /**
-   * Makes another certificate, and reads that of the operator again, for connections that begin from now on. Throws,
-   * and changes nothing, where that can't be used.
+   * Issues a new certificate and reloads the operator's, for new connections. If the operator's is unusable, it throws
+   * and changes nothing.
    */
   readonly renewCertificates: () => void;
 }
 
 /**
- * Undefined where there is no key. Of several the first is in force for what this node shows; it takes what comes from
- * any: so a key is changed node by node.
+ * Returns undefined if there is no cluster key. A node signs with the first key but trusts all of them, so keys can be
+ * rotated one node at a time.
  */
 export function nodeSecurityOf({ clusterKeys, ownCertificate, ...config }: ServerConfig): NodeSecurity | undefined {
   const [first, ...others] = clusterKeys;
@@ -41,10 +41,10 @@ export function nodeSecurityOf({ clusterKeys, ownCertificate, ...config }: Serve
   return { certificates, channel, tokens: new TokenKeys(first, ...others), renewCertificates };
 }
 
-/** Names and addresses by which clients may dial this node, as far as it knows. */
+/** The known host names and addresses at which clients can reach this node. */
 function hostsOf({ host, advertise }: Pick<ServerConfig, 'host' | 'advertise'>): string[] {
   const addresses = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
-  // Where a zone follows, the address is of this machine alone.
+  // An IPv6 address with a zone id is meaningful only on this machine.
   const dialled = addresses.filter((address) => !address.includes('%'));
   return [advertise.host, host, 'localhost', hostname(), ...dialled].filter((each) => !isWildcard(each));
 }

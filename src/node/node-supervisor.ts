@@ -24,13 +24,12 @@ export type RunningNode = Pick<
   'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
 >;
 
-/** What tests change of a node. */
+/** Overrides for tests. */
 type Internals = Pick<NodeParts, 'versions'>;
 
 /**
- * Starts a node. Resolves once it listens; forming the cluster, or finding its
- * leader, goes on from there, and /readyz tells how far it is. Rejects with a
- * FlotillaError that says what to do. `internals`: for tests.
+ * Starts a node and resolves once it listens. It then forms its cluster or finds the leader in the background, and
+ * `/readyz` reports its progress. Rejects with a FlotillaError that explains the fix. `internals` is for tests.
  */
 export async function startNode(
   config: ServerConfig,
@@ -49,7 +48,7 @@ export async function startNode(
   }
 }
 
-/** Undefined where the configuration wants none. */
+/** Starts the watchdog. Returns undefined if it is disabled. */
 async function watch(
   { watchdogTimeoutMs, actor, logDestination, logLevels }: ServerConfig,
   logging: Logging,
@@ -60,7 +59,7 @@ async function watch(
   return await Watchdog.start(options, logging.logger('node'));
 }
 
-/** What is made anew with each run of the node. */
+/** The parts that are recreated when the node restarts within the process. */
 interface NodeRun {
   storage?: LevelStorage;
   space?: SpaceGuard;
@@ -70,9 +69,8 @@ interface NodeRun {
 type LastingParts = Omit<NodeParts, keyof NodeRun>;
 
 /**
- * One node, which may begin anew while its process runs: where the others say
- * that its disk was rolled back, it sets its data aside and asks to be taken in
- * again, just as it does where a start finds its data damaged.
+ * Runs a node and restarts it within the process when needed. If peers report that its disk was rolled back, it
+ * quarantines its data and rejoins the cluster, as it does when it finds corruption at startup.
  */
 export class NodeSupervisor {
   readonly stopped: Promise<{ readonly error?: unknown }>;
@@ -132,23 +130,23 @@ export class NodeSupervisor {
     return this.parts.config.actor;
   }
 
-  /** HOST:PORT that others are told. */
+  /** The advertised HOST:PORT. */
   get address(): string {
     return this.run.node?.address ?? '';
   }
 
-  /** Where metrics and health are served; undefined where that is off. */
+  /** The HTTP port, or undefined if HTTP is disabled. */
   get httpPort(): number | undefined {
     return this.run.node?.httpPort;
   }
 
-  /** What clients may ask of the node, without a socket; throws NOT_READY while the node begins anew. */
+  /** The client operations, callable in process. Throws NOT_READY while the node resyncs. */
   get service(): FlotillaNode['service'] {
     if (this.run.node !== undefined) return this.run.node.service;
     throw new FlotillaError('NOT_READY', 'the node is resyncing from its peers; try again');
   }
 
-  /** The streams that the node has; undefined until it takes part in its cluster. */
+  /** The node's stream replicas, or undefined until it has joined its cluster. */
   get streams(): FlotillaNode['streams'] {
     return this.run.node?.streams;
   }
@@ -174,13 +172,15 @@ export class NodeSupervisor {
     await Promise.allSettled([this.aborting]);
   }
 
-  /** Stops without a handover, also after a failure, and releases the node's ports, files and lock. */
+  /**
+   * Stops without transferring leadership and releases the node's ports, files and lock. Also works after a failure.
+   */
   abort(): Promise<void> {
     this.aborting ??= this.release();
     return this.aborting;
   }
 
-  /** Closes the files at once, because LevelDB's background work could otherwise touch those of a new owner. */
+  /** Closes the files immediately, because LevelDB's background work could otherwise touch those of a new owner. */
   private directoryLost(loss: FlotillaError): void {
     this.run.node?.fail(loss);
     this.settle({ error: loss });
@@ -210,7 +210,7 @@ export class NodeSupervisor {
         quarantine: quarantinePolicy(directory, this.parts.metrics, logging.logger('storage')),
         isDiskOk: () => run.space?.pressure === 'ok',
         spareBytes: () => (run.space === undefined ? 0 : run.space.freeBytes - run.space.thresholdBytes),
-        // A node that joins makes its first two groups whatever the disk says.
+        // A joining node creates its first two Raft groups regardless of free space.
         hasSpaceFor: (bytes) =>
           directory.identity.clusterId === undefined ||
           run.space?.pressure === 'ok' ||
@@ -286,7 +286,7 @@ export class NodeSupervisor {
   }
 }
 
-/** The data is not what this node has acknowledged, or its identity is from before it was in a cluster. */
+/** Whether the node must not vote, because it lost acknowledged data or its identity predates its membership. */
 function barsVoting({ code }: FlotillaError, { identity }: NodeDirectory): boolean {
   return code === 'DATA_LOSS' || (code === 'FOREIGN_NODE' && identity.clusterId === undefined);
 }

@@ -19,12 +19,12 @@ import { StatusLog } from './status-log.js';
 import { VERSION } from './version.js';
 import { within } from './within.js';
 
-/** How far a node is. `serving`: it takes part in a cluster. `removed`: it does so no more, and only says why. */
+/** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
 type Phase = 'forming' | 'serving' | 'removed' | 'leaving' | 'stopping' | 'ended';
 
-/** One node, from binding its ports to closing its files: it forms or joins a cluster, and serves as a member of it. */
+/** One run of a node, from binding its ports to closing its files. It forms or joins a cluster and serves in it. */
 export class FlotillaNode implements Inside {
-  /** Resolves when the node has ended: by {@link stop}, or with the failure that ended it. */
+  /** Resolves after {@link stop}, or with the error that stopped the node. */
   readonly stopped: Promise<{ readonly error?: unknown }>;
   readonly accounts = new KnownAccounts();
   /** Undefined until the node has joined its cluster. */
@@ -63,7 +63,7 @@ export class FlotillaNode implements Inside {
     mirrorBudgets(parts.metrics, this.doors.budgets());
   }
 
-  /** What clients may ask of this node; an embedding program asks it without a socket. */
+  /** The client operations, which an embedding program can call in process. */
   get service(): Service {
     return this.doors.service;
   }
@@ -73,22 +73,22 @@ export class FlotillaNode implements Inside {
     return this.doors.local;
   }
 
-  /** HOST:PORT that others are told. */
+  /** The advertised HOST:PORT. */
   get address(): string {
     return this.self.address;
   }
 
-  /** Where metrics and health are served; undefined where that is off. */
+  /** The HTTP port, or undefined if HTTP is disabled. */
   get httpPort(): number | undefined {
     return this.boundHttpPort;
   }
 
-  /** The streams that the node has; undefined until it takes part in its cluster. */
+  /** The node's stream replicas, or undefined until it has joined its cluster. */
   get streams(): StreamHost | undefined {
     return this.member?.replication.streams;
   }
 
-  /** Binds the ports and begins to form, or to take part in, the cluster. */
+  /** Binds the ports and starts forming or joining the cluster. */
   async listen(): Promise<void> {
     const { config, logging, directory, environment } = this.parts;
     const port = environment.bindsPort ? await this.doors.listen() : config.advertise.port;
@@ -112,7 +112,7 @@ export class FlotillaNode implements Inside {
     this.joining = this.joinIn(this.formation);
   }
 
-  /** Hands leadership over, finishes what is under way, closes everything. */
+  /** Transfers leadership, finishes the requests in flight and closes everything. */
   async stop(reason: string): Promise<void> {
     if (this.phase !== 'forming' && this.phase !== 'serving' && this.phase !== 'removed') {
       await this.stopped;
@@ -135,7 +135,7 @@ export class FlotillaNode implements Inside {
     this.end({});
   }
 
-  /** Group 0 goes last: its election would hold up those that producers wait for, on the same disks. */
+  /** Transfers group 0 last, because its election would compete for the disks with those that producers wait for. */
   private async handOverAll(): Promise<void> {
     const groups = [...(this.member?.replication.groups.all ?? [])];
     const { electionTimeoutMs } = this.parts.config;
@@ -143,16 +143,15 @@ export class FlotillaNode implements Inside {
     for (const group of groups) group.leave();
     const streams = groups.filter(({ id }) => id !== CLUSTER_GROUP);
     const handedOver = await Promise.all(streams.map((group) => handOver(group, electionTimeoutMs)));
-    // Producers have just heard who leads, and go there by themselves.
+    // Give producers time to switch to the new leaders, of which they were just notified.
     if (handedOver.includes(true)) await within(LIMITS.changeOverMs, this.service.intake.settled());
-    // The whole stop has a time limit: where the streams have used up the time, group 0 gets only a little more.
+    // Shutdown has an overall time limit. If the streams have used it up, group 0 gets only a short extension.
     const leftMs = Math.max(LIMITS.changeOverMs, Math.ceil(endMs - performance.now()));
     if (this.member !== undefined) await handOver(this.member.replication.cluster.group, leftMs);
   }
 
   /**
-   * The first failure that the node can't survive: it stops at once, acknowledges nothing more, and verifies its data
-   * on the next start.
+   * Handles a fatal error. The node stops immediately, acknowledges nothing further and verifies its data on restart.
    */
   fail(error: unknown): void {
     if (this.phase === 'ended') return;
@@ -160,7 +159,7 @@ export class FlotillaNode implements Inside {
       this.leaveCluster(error);
       return;
     }
-    // What has a message for people is no defect of ours, and needs no stack.
+    // A FlotillaError is an expected failure, so it is logged without a stack trace.
     const fields = error instanceof FlotillaError ? { code: error.code, reason: error.message } : { error };
     const logger = this.parts.logging.logger('node');
     if (error instanceof ClusterReplicaLost) logger.warn(fields, 'reopening the node to refetch the cluster metadata');
@@ -169,8 +168,8 @@ export class FlotillaNode implements Inside {
   }
 
   /**
-   * The others go on without this node, and what it has grows old: it serves that no more. It does not end, because
-   * whatever runs it would only start it again.
+   * Stops serving after removal from the cluster, because the local data goes stale. The process keeps running, since a
+   * service manager would only restart it.
    */
   private leaveCluster({ message }: FlotillaError): void {
     if (this.phase !== 'serving') return;
@@ -183,7 +182,7 @@ export class FlotillaNode implements Inside {
     this.parts.logging.logger('node').error({ reason: message }, REMOVED);
   }
 
-  /** Gives up what {@link listen} had begun. */
+  /** Releases everything that {@link listen} started, without a graceful shutdown. */
   async abandon(): Promise<void> {
     this.forming.abort();
     this.phase = 'ended';
@@ -220,7 +219,7 @@ export class FlotillaNode implements Inside {
     this.settle?.(outcome);
   }
 
-  /** Forms the cluster, or finds this node's place in the one it founded, and takes part in it. */
+  /** Forms or rejoins the cluster, then starts serving as a member. */
   private async joinIn(formation: Formation): Promise<void> {
     const { self, versions, parts } = this;
     try {
@@ -259,7 +258,7 @@ export class FlotillaNode implements Inside {
     return `${security ? 'https' : 'http'}://${this.address.replace(/\d+$/, String(this.httpPort))}/`;
   }
 
-  /** What /readyz says. */
+  /** The result for `/readyz`. */
   readiness(): Readiness {
     const reasons = this.reasonsNotReady();
     const warnings = [...this.parts.space.warnings, ...(this.member?.warnings ?? [])];
@@ -282,7 +281,7 @@ export class FlotillaNode implements Inside {
     }
   }
 
-  /** Says why the cluster has no leader, where that lasts; again when the reasons have changed. */
+  /** Periodically checks readiness, and logs why the node is not ready whenever the reasons change. */
   private watchLeader(): NodeJS.Timeout {
     let told = '';
     return setInterval(() => {
@@ -293,7 +292,7 @@ export class FlotillaNode implements Inside {
     }, LIMITS.leaderCheckMs).unref();
   }
 
-  /** The cluster as this node knows it now. */
+  /** This node's current view of the cluster. */
   view(): ClusterView {
     this.requireMembership();
     const { self, members, member } = this;
@@ -345,7 +344,7 @@ export class FlotillaNode implements Inside {
         'NOT_FOUND',
         `stream: ${quoted} not found; run "flotilla stream list" to see all streams`,
       );
-    // The replica could not be made here, as on a full disk.
+    // The replica could not be created on this node, for example because the disk is full.
     if ((entry.placement?.replicas.length ?? 0) > 1) throw member.elsewhere(entry);
     throw new FlotillaError(
       'NOT_READY',

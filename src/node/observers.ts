@@ -17,7 +17,7 @@ import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 import { mirrorDeprecated } from './compat/deprecated-metrics.js';
 import { mirrorConsumerGroups } from './consumer-metrics.js';
 
-/** Counts what a group tells, over all groups of the node, and logs what an operator wants to know of it. */
+/** Records a Raft group's events in the node-wide metrics and logs the important ones. */
 export function observeGroup(
   self: ActorId,
   metrics: Metrics,
@@ -52,7 +52,7 @@ export function observeGroup(
   };
 }
 
-/** Counts what a stream tells, and logs what an operator wants to know of it. */
+/** Records a stream's activity in the metrics and logs the important parts. */
 export function observeStream(metrics: Metrics, logger: Logger, group: GroupId): StreamObserver {
   return {
     removed: (events) => metrics.eventsRemoved.inc(events),
@@ -84,7 +84,7 @@ export function observeStream(metrics: Metrics, logger: Logger, group: GroupId):
   };
 }
 
-/** What peers say goes to the groups here, and is counted. */
+/** Routes incoming peer messages to the local Raft groups and counts them. */
 export function countedEvents(metrics: Metrics, here: () => Replication): PeerEvents {
   return {
     onHeard: (from) => here().groups.onHeard(from),
@@ -100,7 +100,7 @@ export function countedEvents(metrics: Metrics, here: () => Replication): PeerEv
   };
 }
 
-/** The links to the other members, with what goes out counted. */
+/** Wraps the peer links to count outgoing messages. */
 export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransport {
   return {
     send: (to, group, message, records) => {
@@ -117,14 +117,14 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
   };
 }
 
-/** What is mirrored of a node in its cluster. */
+/** The parts of a cluster member that the gauges read. */
 interface Mirrored {
   readonly replication: Replication;
   readonly links: PeerLinks;
   readonly quarantined: { readonly all: readonly unknown[] };
 }
 
-/** Copies the state of a node in its cluster into the gauges at each scrape. */
+/** Updates the gauges from the cluster member's state on every scrape. */
 export function mirror(
   { replication, links, quarantined }: Mirrored,
   space: SpaceGuard,
@@ -153,7 +153,7 @@ export function mirror(
   });
 }
 
-/** All streams are counted, and the oldest of the cluster have figures of their own: the same ones on every node. */
+/** Totals cover all streams. Only the cluster's oldest streams get per-stream metrics, so all nodes pick the same. */
 function mirrorStreams(
   { streams, cluster }: Replication,
   metrics: Metrics,
@@ -182,7 +182,7 @@ function oldestStreams({ streams, cluster }: Replication, count: number): Map<st
   return found;
 }
 
-/** Before the cluster's first leader has made the catalogue. */
+/** Used until the cluster's first leader has created the catalogue. */
 const DEFAULT = { name: DEFAULT_STREAM, group: DEFAULT_GROUP };
 
 function byStream(metrics: Metrics): readonly { reset(): void }[] {
@@ -213,7 +213,7 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
   }
 }
 
-/** Counts and logs what the storage finds damaged and mends. */
+/** Counts and logs the corruption that storage detects and repairs. */
 export function observeHealing(metrics: Metrics, logger: Logger): HealingObserver {
   return {
     damaged: (group, segment, damage) => {
@@ -243,7 +243,7 @@ export function observeHealing(metrics: Metrics, logger: Logger): HealingObserve
   };
 }
 
-/** The options only make the settings of a new stream: says so where somebody may expect them to do more. */
+/** Logs a notice if the retention options differ from the current settings, since they only apply to a new stream. */
 export function tellIgnoredRetention({ state }: Stream, given: StreamSettings, logger: Logger): void {
   const { settings } = state;
   if (settings === undefined || Object.keys(given).length === 0 || settingsAreEqual(settings, given)) return;

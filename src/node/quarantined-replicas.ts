@@ -17,7 +17,7 @@ export function quarantinePolicy(directory: NodeDirectory, metrics: Metrics, log
   const isMember = (): boolean => directory.identity.clusterId !== undefined;
   return {
     allows: (corrupt, intact) => {
-      // Older releases ignore replica ids, and would take the replacement for its predecessor.
+      // Older releases ignore replica ids and would mistake the replacement for its predecessor.
       if (!isMember() || directory.requiredVersion < VERSION_4) return false;
       // A single node has nothing to serve without its catalogue, or without any stream.
       return !directory.isAlone || (!corrupt.includes(CLUSTER_GROUP) && intact.some((id) => id !== CLUSTER_GROUP));

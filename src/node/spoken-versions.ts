@@ -3,7 +3,7 @@ import { FIRST_VERSION } from '../machine/index.js';
 import type { ActiveVersion, Logger } from '../raft-group/index.js';
 import type { VersionRange } from '../wire/index.js';
 
-/** What a node speaks with others: what its program knows, from its cluster's active version on. */
+/** The protocol versions that a node offers: those that this build supports, from the cluster's active version up. */
 export class SpokenVersions implements ActiveVersion {
   private readonly known: VersionRange;
   private readonly logger: Logger;
@@ -23,8 +23,8 @@ export class SpokenVersions implements ActiveVersion {
   }
 
   /**
-   * Takes over the version that the cluster's state says is active. Throws UPGRADE_NEEDED where this program does not
-   * know it: the logs may hold what it can't read.
+   * Adopts the cluster's active version. Throws UPGRADE_NEEDED if this build does not support it, because the logs may
+   * contain records that it cannot read.
    */
   follow(active: number): void {
     if (active > this.known.highest) {

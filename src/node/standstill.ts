@@ -1,20 +1,17 @@
-/** What the system says of a thread. */
+/** A thread's state as reported by the operating system. */
 export interface ThreadActivity {
-  /** One letter, as in /proc: R runs or waits for a processor, S waits, D waits for a disk, T and t are stopped. */
+  /** The state letter from /proc: R is runnable, S is sleeping, D is waiting for I/O, and T and t are stopped. */
   readonly state: string;
-  /** Processor time that it has taken since it began. */
+  /** The total CPU time that the thread has used. */
   readonly cpuMs: number;
 }
 
 /**
- * How long a thread has stood still, told from how often it has greeted so far.
+ * Measures how long a thread has been stalled, from a counter of its heartbeats.
  *
- * The time is counted in ticks of whoever watches, and is not read off a clock:
- * a process that was stopped and a machine that slept make one late tick, not a
- * long one. Nor does a tick count where the thread only had to wait for the
- * machine, for a processor or for a disk: there, what counts is the processor
- * time that it got. So on a machine that is short of everything, a thread
- * stands still only once it has really run for so long without a greeting.
+ * Time is counted in watchdog ticks instead of read from a clock, so a stopped process or a suspended machine causes
+ * only one late tick. While the thread runs or waits for a CPU or a disk, only its CPU time counts. On an overloaded
+ * machine, a thread is therefore considered stalled only after it has actually run that long without a heartbeat.
  */
 export class Standstill {
   private readonly tickMs: number;
@@ -27,8 +24,8 @@ export class Standstill {
   }
 
   /**
-   * To be called once a tick. `activity` is asked for only where no greeting came, and undefined where the system does
-   * not tell.
+   * Call once per tick. Returns the stall duration in milliseconds. `activity` is called only if there was no
+   * heartbeat, and returns undefined if the operating system does not report it.
    */
   tick(greetings: number, activity: () => ThreadActivity | undefined): number {
     if (greetings !== this.greetings) {

@@ -7,25 +7,25 @@ import type { Service, StatusEvent, Subscribed } from '../service/index.js';
 import type { ClusterMember } from './cluster-member.js';
 
 export interface StatusLogOptions {
-  /** Its name; it is made where it is not there. */
+  /** The name of the stream, which is created if it does not exist. */
   readonly stream: string;
   readonly actor: ActorId;
   readonly logger: Logger;
 }
 
 interface Waiting extends StatusEvent {
-  /** It has happened so often. */
+  /** The number of identical events merged into this one. */
   times: number;
 }
 
 type Writer = Pick<Service, 'status' | 'streams'>;
 
-/** What a caller has sent may be long. */
+/** The maximum length of a string value, since callers control some of them. */
 const TEXT_LENGTH = 256;
 
 /**
- * Appends what a node has to tell to a stream, and never holds it up: what comes while some is being written waits, the
- * same from one address as one event. What is more than may wait is left out, and that is told, too.
+ * Appends a node's status events to a stream without ever blocking the node. Events are buffered during a write, and
+ * identical ones from the same host are merged. If the buffer is full, events are dropped and their number is recorded.
  */
 export class StatusLog {
   private readonly options: StatusLogOptions;
@@ -39,7 +39,7 @@ export class StatusLog {
     this.options = options;
   }
 
-  /** The node takes part in its cluster: from now on there is somewhere to write to. */
+  /** Starts writing. Called once the node has joined its cluster. */
   start(
     writer: Writer,
     member: Pick<ClusterMember, 'onElected'> & { readonly replication: { readonly cluster: Cluster } },
@@ -54,20 +54,20 @@ export class StatusLog {
     this.stopped.abort();
   }
 
-  /** Returns what is told when the connection has ended. */
+  /** Records a new connection. Returns a function to call when it closes. */
   connected(caller: Caller): () => void {
     this.tell('connections', 'opened', whoIs(caller));
     return () => this.tell('connections', 'closed', whoIs(caller));
   }
 
-  /** Returns what is told when it has ended. */
+  /** Records a new subscription. Returns a function to call when it ends. */
   subscribed(caller: Caller, { stream, channel, group }: Subscribed): () => void {
     const data = { ...whoIs(caller), stream: stream || DEFAULT_STREAM, channel, group };
     this.tell('subscriptions', 'begun', data);
     return () => this.tell('subscriptions', 'ended', data);
   }
 
-  /** `data` must have no secret. */
+  /** Records an event. `data` must not contain secrets. */
   tell(topic: string, type: string, data: Readonly<Record<string, unknown>>): void {
     const told = Object.fromEntries(
       Object.entries(data).map(([name, value]) => [
@@ -93,7 +93,7 @@ export class StatusLog {
     if (!this.isWriting && this.writer !== undefined) void this.writeAll(this.writer);
   }
 
-  /** Once in a second: so many who do much can't fill a disk quickly. */
+  /** Writes at most once per second, so that many busy clients cannot fill the disk quickly. */
   private async writeAll(writer: Writer): Promise<void> {
     this.isWriting = true;
     const { signal } = this.stopped;
@@ -121,13 +121,14 @@ export class StatusLog {
       if (!(error instanceof FlotillaError)) throw error;
       const isMissing = error.code === 'NOT_FOUND' && (await this.isMade(streams, caller));
       if (isMissing || error.retryable) return this.putBack(waiting, leftOut);
-      // What may be there already is not written twice.
+      // If the outcome is unknown, the events may have been written, so they are neither retried nor counted as
+      // dropped.
       if (!error.uncertain) this.leftOut += leftOut + waiting.size;
       logger.warn({ stream, code: error.code, reason: error.message }, 'the status log could not be written');
     }
   }
 
-  /** What has waited longest comes first again. */
+  /** Requeues events ahead of newer ones. */
   private putBack(waiting: Map<string, Waiting>, leftOut: number): void {
     const since = this.waiting;
     this.waiting = waiting;
@@ -142,12 +143,12 @@ export class StatusLog {
       return true;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // Other nodes make it, too.
+      // Other nodes may be creating it concurrently.
       return error.code === 'ALREADY_EXISTS' || error.retryable || error.uncertain;
     }
   }
 
-  /** Every node hears of a change; that which leads the cluster tells of it. */
+  /** Records membership changes. Every node sees them, but only the leader of group 0 records them. */
   private followMembers(cluster: Cluster): void {
     let { members } = cluster.state;
     cluster.onChange((now) => {

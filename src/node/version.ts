@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
 
-/** This package's version, from its own package.json: the source, the build and the bundle find it by its name. */
+/** The package version. `package.json` is resolved by package name, which works in the source, build and bundle. */
 export const VERSION = (createRequire(import.meta.url)('flotilla/package.json') as { readonly version: string })
   .version;

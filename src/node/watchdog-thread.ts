@@ -9,18 +9,18 @@ import { Standstill, type ThreadActivity } from './standstill.js';
 import { DEBUGGED, GREETINGS, type WatchdogData } from './watchdog.js';
 import { within } from './within.js';
 
-/** How long the other thread's JavaScript is waited for; it is stopped at its next function call or turn of a loop. */
+/** The time to wait for the main thread to pause, which it does at its next function call or loop iteration. */
 const STACK_WAIT_MS = 2_000;
-/** How long the last words may take: whoever reads them may have stalled, too. */
+/** The timeout for writing the final report, because its reader may have stalled too. */
 const REPORT_WAIT_MS = 1_000;
 const STACK_FRAMES = 32;
-/** Linux counts processor time for programs in hundredths of a second, on all its machines. */
+/** Linux reports CPU time to user space in units of 10 ms on all platforms. */
 const CLOCK_TICK_MS = 10;
 
 const data = workerData as WatchdogData;
 const standstill = new Standstill(data.tickMs);
 
-/** The main thread's id is the process's. */
+/** The main thread's id equals the process id. */
 const MAIN_THREAD = `/proc/self/task/${process.pid}`;
 
 /** The status that a shell or an init process reports for SIGABRT. */
@@ -33,7 +33,7 @@ const ABORTED_STATUS = 134;
 const exitProcess = process.pid === 1 ? (await import('koffi')).load(null).func('void _exit(int)') : undefined;
 
 const ticking = setInterval(() => {
-  // Whoever debugs the process stops it at will, and sees where it is.
+  // A debugger can pause the process at any time, so do not count that as a hang.
   if (Atomics.load(data.shared, DEBUGGED) !== 0) return;
   const stoodMs = standstill.tick(Atomics.load(data.shared, GREETINGS), activityOfMainThread);
   if (stoodMs < data.timeoutMs) return;
@@ -41,10 +41,10 @@ const ticking = setInterval(() => {
   void end(stoodMs);
 }, data.tickMs);
 
-/** Says where the main thread is, and ends the process, whatever becomes of the first. */
+/** Reports where the main thread hangs, then terminates the process even if the report fails. */
 async function end(stoodMs: number): Promise<void> {
   try {
-    // Asked first: the inspector makes the thread wait.
+    // Read the thread state first, because the inspector pauses the thread.
     const thread = data.watchesMainThread ? whereaboutsOfMainThread() : undefined;
     const stack = data.watchesMainThread && process.features.inspector ? await stackOfMainThread() : undefined;
     await within(REPORT_WAIT_MS, report(stoodMs, { stack, thread, rssBytes: process.memoryUsage.rss() }));
@@ -58,18 +58,16 @@ async function end(stoodMs: number): Promise<void> {
   }
 }
 
-/**
- * No signal handler of JavaScript can run any more. SIGABRT leaves a core file where the system is told to keep those.
- */
+/** Uses SIGABRT, since no JavaScript signal handler can run. It leaves a core dump if those are enabled. */
 function endProcess(): void {
   exitProcess?.(ABORTED_STATUS);
   if (process.platform !== 'win32') process.kill(process.pid, 'SIGABRT');
-  // A host program may have taken SIGABRT for itself.
+  // Fall back to SIGKILL in case the host program handles SIGABRT.
   setTimeout(() => process.kill(process.pid, 'SIGKILL'), process.platform === 'win32' ? 0 : REPORT_WAIT_MS);
 }
 
 interface Place {
-  /** Innermost first; undefined where the thread is in no JavaScript that could be stopped. */
+  /** Innermost frame first. Undefined if the thread is not in JavaScript that can be paused. */
   readonly stack: readonly string[] | undefined;
   readonly thread: Whereabouts | undefined;
   readonly rssBytes: number;
@@ -86,23 +84,21 @@ async function report(stoodMs: number, place: Place): Promise<void> {
   const line = `${JSON.stringify({ level: 'fatal', time, actor, module: 'node', ...place, msg: message })}\n`;
   const words = [tell(2, lastWords)];
   if (logDestination?.kind === 'file') words.push(appendFile(logDestination.path, line));
-  // On a terminal both would stand below each other.
+  // Skip stdout on a terminal, which would show the report twice.
   else if (logDestination?.kind === 'stdout' && !isatty(1)) words.push(tell(1, line));
   else if (logDestination?.kind === 'descriptor')
     words.push(tell(logDestination.descriptor, logDestination.readable ? lastWords : line));
   await Promise.allSettled(words);
 }
 
-/** By a thread of libuv's pool: a reader that has stalled must not hold this thread. */
+/** Writes through the libuv thread pool, so that a stalled reader cannot block this thread. */
 async function tell(descriptor: number, text: string): Promise<void> {
   await promisify(write)(descriptor, text);
 }
 
 /**
- * The call stack of the main thread's JavaScript, innermost first; undefined
- * where it does not come to a stop. What V8 itself makes the thread do or wait
- * for is told as the place that called it. The inspector works inside the
- * process here: no port is opened.
+ * Returns the main thread's JavaScript stack, innermost frame first, or undefined if the thread does not pause. Work or
+ * waiting inside V8 is attributed to the calling frame. The inspector runs in process and opens no port.
  */
 async function stackOfMainThread(): Promise<string[] | undefined> {
   const { Session } = await import('node:inspector');
@@ -124,11 +120,11 @@ async function stackOfMainThread(): Promise<string[] | undefined> {
     });
 }
 
-/** Undefined where the system has no /proc. */
+/** Returns undefined if the system has no /proc. */
 function activityOfMainThread(): ThreadActivity | undefined {
   const stat = data.watchesMainThread ? contentOf('stat') : undefined;
   if (stat === undefined) return undefined;
-  // The name in field 2 may hold spaces and brackets; what follows it begins with field 3.
+  // Field 2, the command name, can contain spaces and parentheses. The text after it starts with field 3.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = '', userTicks, systemTicks] = [fields[0], fields[11], fields[12]];
   return { state, cpuMs: (Number(userTicks) + Number(systemTicks)) * CLOCK_TICK_MS };
@@ -139,7 +135,7 @@ interface Whereabouts extends Partial<ThreadActivity> {
   readonly systemCall: string | undefined;
 }
 
-/** What the system knows of it: whether it runs or waits, and for what. */
+/** Reads from /proc whether the main thread is running or waiting, and what it is waiting for. */
 function whereaboutsOfMainThread(): Whereabouts {
   return { ...activityOfMainThread(), kernelFunction: contentOf('wchan'), systemCall: contentOf('syscall') };
 }
@@ -148,7 +144,7 @@ function contentOf(name: string): string | undefined {
   try {
     return readFileSync(`${MAIN_THREAD}/${name}`, 'utf8').trim();
   } catch {
-    // The system has no such file, or keeps it from this user.
+    // The file does not exist on this system, or this user may not read it.
     return undefined;
   }
 }

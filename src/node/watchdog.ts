@@ -3,38 +3,37 @@ import { messageOf } from '../base/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { LogDestination } from '../telemetry/index.js';
 
-/** How many greetings fit into the time after which their absence ends the process. */
+/** The number of heartbeats within one watchdog timeout. */
 const GREETINGS_PER_TIMEOUT = 10;
-/** No more often than that, however long the time is: a greeting wakes an idle process twice. */
+/** The maximum heartbeat interval, however long the timeout is. Each heartbeat wakes an idle process twice. */
 const GREETING_PERIOD_MS_MAX = 1_000;
 
-/** Words of the memory that both threads see. */
+/** Indexes into the memory that both threads share. */
 export const GREETINGS = 0;
 export const DEBUGGED = 1;
 
 export interface WatchdogOptions {
   readonly timeoutMs: number;
   readonly actor: number;
-  /** Where the last line goes; undefined: only to standard error. */
+  /** The destination of the final log line. If undefined, the report goes only to stderr. */
   readonly logDestination: LogDestination | undefined;
 }
 
-/** What the watching thread is told. */
+/** The data passed to the watchdog thread. */
 export interface WatchdogData extends WatchdogOptions {
   readonly shared: Int32Array;
   readonly tickMs: number;
-  /** Whether the thread that greets is the process's main thread, of which the system and the inspector tell more. */
+  /** Whether the watched thread is the main thread, for which /proc and the inspector provide more detail. */
   readonly watchesMainThread: boolean;
 }
 
 /**
- * Ends the process where the thread that made it stands still: it runs
- * JavaScript or native code, or waits for something, without ever turning its
- * event loop. Such a node acknowledges nothing, answers nobody, hears no signal,
- * and may keep what clients and other nodes wait for until somebody kills it.
- * A thread of its own watches, because nothing else in the process still runs
- * then; it says in the log where the other one is, and ends the process by
- * SIGABRT. A node that starts again verifies its data as after any crash.
+ * Terminates the process if the thread that started the watchdog hangs, meaning that it runs or blocks without
+ * returning to its event loop. A hung node handles no requests or signals, and can block clients and peers until it is
+ * killed.
+ *
+ * The watchdog runs on a separate thread, logs where the other one hangs and raises SIGABRT. On restart, the node
+ * verifies its data as after any crash.
  */
 export class Watchdog {
   private readonly worker: Worker;
@@ -48,7 +47,7 @@ export class Watchdog {
   static async start(options: WatchdogOptions, logger: Logger): Promise<Watchdog> {
     const shared = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
     const tickMs = Math.min(GREETING_PERIOD_MS_MAX, options.timeoutMs / GREETINGS_PER_TIMEOUT);
-    // A build of Node.js without an inspector has no such module.
+    // Node.js builds without an inspector lack this module.
     const inspector = process.features.inspector ? await import('node:inspector') : undefined;
     const greet = (): void => {
       Atomics.add(shared, GREETINGS, 1);
@@ -59,7 +58,7 @@ export class Watchdog {
     const worker = new Worker(new URL('./watchdog-thread.js', import.meta.url), {
       name: 'watchdog',
       workerData,
-      // Nothing of what the host preloads or limits is this thread's business.
+      // Do not inherit the host's preloaded modules or limits.
       env: {},
       execArgv: [],
       resourceLimits: { maxOldGenerationSizeMb: 32, maxYoungGenerationSizeMb: 2 },
@@ -71,7 +70,7 @@ export class Watchdog {
     return new Watchdog(worker, setInterval(greet, tickMs).unref());
   }
 
-  /** Resolves when the thread is gone. */
+  /** Resolves when the watchdog thread has exited. */
   async stop(): Promise<void> {
     clearInterval(this.greeting);
     await this.worker.terminate();

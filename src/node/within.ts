@@ -1,4 +1,4 @@
-/** What `work` resolves to; undefined where it takes longer than so. */
+/** Resolves to the result of `work`, or to undefined after `timeoutMs`. */
 export async function within<T>(timeoutMs: number, work: Promise<T>): Promise<T | undefined> {
   let timeout: NodeJS.Timeout | undefined;
   const expired = new Promise<undefined>((resolve) => {

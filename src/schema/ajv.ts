@@ -9,7 +9,7 @@ import { type Check, violationOf } from './violation.js';
 /** Libraries are loaded with the first schema, because most nodes never need them. */
 export const load: (name: string) => unknown = createRequire(import.meta.url);
 
-/** Ordered so that no step loads all the others. */
+/** Ordered so that no single step loads all the modules. */
 const PARTS = [
   'ajv/dist/compile',
   'ajv/dist/core',

@@ -40,8 +40,8 @@ export const ASSERTIONS: ReadonlySet<string> = new Set([
 const SINCE_2019 = /^(?:unevaluated|dependent|m..Contains)/;
 
 /**
- * The keyword of 2020-12 that has the same meaning, or undefined if the dialect ignores this one. The exception is
- * `dependencies`, which also stands for its two successors.
+ * Returns the equivalent 2020-12 keyword, or undefined if the dialect ignores this keyword. As an exception,
+ * `dependentRequired` and `dependentSchemas` both map to `dependencies`.
  */
 export function meaningOf(keyword: string, schema: SchemaObject, dialect: Dialect): string | undefined {
   if (dialect === 'draft-07' && (SINCE_2019.test(keyword) || ('$ref' in schema && keyword !== '$ref')))

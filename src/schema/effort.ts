@@ -1,12 +1,12 @@
 import { LIMITS } from '../base/index.js';
 
-/** Validating a value would exceed a limit. */
+/** Thrown if validating a value would exceed a limit. */
 export class TooMuchEffort extends Error {}
 
-/** The steps for listing one key of an object. */
+/** The cost of enumerating one key of an object, in steps. */
 export const KEY_STEPS = 8;
 
-/** The work of validating one value. It is counted instead of timed, or a busy machine would refuse more. */
+/** The work budget for validating one value. It counts steps instead of time, so results do not depend on load. */
 export class Effort {
   private steps = 0;
   private depth = 0;
@@ -23,7 +23,7 @@ export class Effort {
       throw new TooMuchEffort(`takes more than ${LIMITS.schemaSteps} steps to check: shrink the event or the schema`);
   }
 
-  /** Begins a nested call. Throws {@link TooMuchEffort}. */
+  /** Enters a nested call. Throws {@link TooMuchEffort}. */
   enter(steps: number): void {
     this.spend(steps);
     if (++this.depth > LIMITS.schemaCallDepth)

@@ -1,3 +1,5 @@
+/** Validates JSON values against JSON Schemas, with limits on time and memory. */
+
 export { JsonSchema } from './json-schema.js';
 export { SchemaError } from './schema-error.js';
 export { loadingOnVersion3 } from './version-3.js';

@@ -10,8 +10,8 @@ import { type Violation, violationOf } from './violation.js';
 type Origin = 'new' | 'stored';
 
 /**
- * A JSON Schema of draft-07, 2019-09 or 2020-12. Neither a schema nor a value can block the process: work beyond the
- * limits is refused.
+ * A JSON Schema of draft-07, 2019-09 or 2020-12. Schemas and values that would exceed the work limits are rejected, so
+ * neither can block the process.
  */
 export class JsonSchema {
   private readonly root: Subschema;
@@ -29,7 +29,7 @@ export class JsonSchema {
     return schema;
   }
 
-  /** Throws {@link SchemaError}, which names the place. */
+  /** Throws {@link SchemaError}, which includes the location in the schema. */
   constructor(text: string, origin: Origin = 'new') {
     try {
       const document = parsed(text);

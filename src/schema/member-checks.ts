@@ -1,6 +1,6 @@
 /**
- * `contains`, `unevaluatedItems` and `unevaluatedProperties`. Ajv tracks evaluated items as a count and ignores an `if`
- * without branches, which gives wrong verdicts.
+ * Implements `contains`, `unevaluatedItems` and `unevaluatedProperties`. Ajv gives wrong results for them, because it
+ * tracks evaluated items as a count and ignores an `if` without branches.
  */
 import { isObject, type SchemaObject } from './dialects.js';
 import { type Effort, KEY_STEPS } from './effort.js';

@@ -8,7 +8,7 @@ const load: (name: string) => unknown = createRequire(import.meta.url);
 
 interface Piece {
   readonly text: string;
-  /** The size of the program, in which RE2 writes out repetitions. */
+  /** The size of the compiled program, in which RE2 expands repetitions. */
   readonly steps: number;
 }
 
@@ -17,7 +17,7 @@ export interface Re2Pattern extends Piece {
   readonly lookaround?: 'lookahead' | 'lookbehind' | undefined;
 }
 
-/** A class such as `\p{L}` stands for hundreds of ranges. */
+/** The cost of a class such as `\p{L}`, which expands to hundreds of ranges. */
 const PROPERTY_STEPS = 50;
 
 /** Throws a SyntaxError for constructs that cannot be matched in linear time. */
@@ -63,7 +63,7 @@ function parse(source: string, unicode: boolean): Regexpp.AST.Pattern | undefine
   }
 }
 
-/** A repetition with numbers. The first group is set if it repeats a group. */
+/** Matches a counted repetition. The first capture is non-empty if it repeats a group. */
 const REPEAT = /(\)?)\{(\d+)(?:,(\d*))?\}/g;
 
 /** Reads a pattern as RE2 syntax. Without a syntax tree, the steps assume that all repeated groups are nested. */
@@ -132,7 +132,7 @@ const SPACES: readonly Range[] = [
   [0xfeff],
 ];
 const LINE_ENDS: readonly Range[] = [[0xa], [0xd], [0x2028, 0x2029]];
-/** The emoji patterns of generators use this property, which RE2 lacks. */
+/** Emoji patterns from schema generators use this property, which RE2 lacks. */
 const REGIONAL_INDICATORS: readonly Range[] = [[0x1f1e6, 0x1f1ff]];
 
 /** RE2 knows general categories only by their short names. */
@@ -149,7 +149,7 @@ const CATEGORIES: ReadonlyMap<string, string> = new Map([
   ['Separator', 'Z'],
 ]);
 
-/** The text that stands for a character or a set inside brackets. */
+/** The RE2 syntax for a character or set inside a character class. */
 function rangesOf(node: Regexpp.AST.Node): string {
   if (node.type === 'Character') return rangeText([node.value]);
   if (node.type === 'CharacterClassRange') return rangeText([node.min.value, node.max.value]);

@@ -1,8 +1,8 @@
 import { shorten } from '../event/index.js';
 
-/** A schema is none, or asks for what has no bound. */
+/** Thrown if a schema is invalid, unsupported or too expensive to evaluate. */
 export class SchemaError extends Error {
-  /** `pointer`: the place in the schema, as a JSON pointer. */
+  /** `pointer` is the location in the schema, as a JSON pointer. */
   constructor(pointer: string, why: string) {
     super(`at "${shorten(pointer, 256)}": ${shorten(why, 512)}`);
   }

@@ -3,7 +3,7 @@ import { ASSERTIONS, type Dialect, isObject, LISTED, meaningOf, NAMED, SINGLE } 
 import { type Located, References } from './references.js';
 import { SchemaError } from './schema-error.js';
 
-/** A schema of any dialect in the terms of 2020-12, with references resolved and annotations dropped. */
+/** A schema of any dialect, normalized to 2020-12, with references resolved and annotations dropped. */
 export interface Subschema {
   readonly place: string;
   readonly dialect: Dialect;
@@ -85,7 +85,7 @@ export class Subschemas {
       throw new SchemaError('', `it has more than ${LIMITS.schemaKeywords} subschemas and constraints`);
   }
 
-  /** Counts the subschemas that may apply to one value. A cycle among them would never end. */
+  /** Counts the subschemas that may apply to one value. Rejects cycles, which would never terminate. */
   private expand(schema: Subschema): number {
     const known = this.expandedSizes.get(schema);
     if (known === 'open')

@@ -10,7 +10,7 @@ import { type Applied, appliedBy, type Subschema, type Subschemas } from './subs
 import { valueChecks } from './value-checks.js';
 import type { Check, Failure } from './violation.js';
 
-/** A draft-07 schema for Ajv. `steps` is its fixed cost; it charges for the size of the value as it runs. */
+/** A draft-07 schema for Ajv. `steps` is its fixed cost. Costs that depend on the value are charged at run time. */
 interface Translated {
   readonly schema: SchemaObject | boolean;
   readonly steps: number;
@@ -21,7 +21,7 @@ interface Compiled {
   readonly steps: number;
 }
 
-/** Keywords that this folder evaluates instead of Ajv. */
+/** Keywords that this module evaluates instead of Ajv. */
 const OWN_ASSERTION = /^(?:const|enum|multipleOf|uniqueItems|m..Contains)$/;
 const OWN_APPLICATOR = /^(?:\$ref|contains|unevaluated.*)$/;
 /** Ajv would copy the property name, which may be long, for every failure inside these. */
@@ -31,7 +31,7 @@ const BRANCH = /^(?:anyOf|oneOf|if)$/;
 const LISTS_KEYS = /^(?:(?:additional|pattern|min|max)Properties|propertyNames)$/;
 
 const CALL_STEPS = 8;
-/** Levels of subschemas in one function. The size of Ajv's code grows with the square of this. */
+/** The maximum subschema depth in one compiled function. The size of Ajv's code is quadratic in it. */
 const FUNCTION_DEPTH = 12;
 
 /** Compiles subschemas with Ajv, and counts the effort of running them. */
@@ -142,7 +142,7 @@ function inOrder([first, ...others]: readonly Check[]): Check | undefined {
   return first && rest ? (value) => first(value) ?? rest(value) : first;
 }
 
-/** Adds a subschema under the draft-07 form of its keyword. Ajv skips the name `__proto__`, so that is respelled. */
+/** Adds a subschema under the draft-07 form of its keyword. Ajv skips the name `__proto__`, so it is rewritten. */
 function insert(schema: Record<string, unknown>, keyword: string, name: string, child: unknown): void {
   if (keyword === 'dependencies' && name === '__proto__')
     insert(schema, 'allOf', '', { if: { not: { type: 'object', required: [name] } }, else: child });

@@ -1,6 +1,6 @@
 /**
- * Assertions that replace Ajv's. It divides in binary floating point, compares array items pairwise, and calls the
- * `valueOf` property of the objects that it compares.
+ * Replacements for some of Ajv's assertions. Ajv divides in binary floating point, compares array items pairwise, and
+ * calls the `valueOf` property of the objects that it compares.
  */
 import { isObject, type SchemaObject } from './dialects.js';
 import type { Effort } from './effort.js';
@@ -39,7 +39,7 @@ function among(allowed: readonly unknown[], reason: string, effort: Effort): Che
   };
 }
 
-/** The same text for equal values, whatever the order of their keys. */
+/** Serializes a value so that equal values produce the same text, regardless of key order. */
 function canonicalText(value: unknown, effort?: Effort): string {
   let text: string;
   if (Array.isArray(value)) text = `[${value.map((item) => canonicalText(item, effort))}]`;
@@ -66,7 +66,7 @@ function multiple(divisor: number, effort: Effort): Check {
   };
 }
 
-/** The shortest decimal that reads as this number, as `digits` × 10^`exponent`. Undefined for zero and infinity. */
+/** The shortest decimal form of a number, as `digits` × 10^`exponent`. Undefined for zero and infinity. */
 function decimalOf(value: number): { readonly digits: bigint; readonly exponent: number } | undefined {
   if (value === 0 || !Number.isFinite(value)) return undefined;
   const text = Math.abs(value).toExponential();

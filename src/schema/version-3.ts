@@ -1,6 +1,6 @@
 /**
- * The rules by which release ad8c9e0 accepts a schema. A leader of that release refuses every append to a stream whose
- * schema it cannot load, so any other schema must wait for cluster version 4.
+ * The rules by which release ad8c9e0 accepts a schema. A leader of that release rejects every append to a stream whose
+ * schema it cannot load, so any other schema requires cluster version 4.
  */
 import type * as Ajv from 'ajv/dist/2020.js';
 import { LIMITS, type Work } from '../base/index.js';

@@ -2,17 +2,17 @@ import type { ErrorObject } from 'ajv';
 import { shorten } from '../event/index.js';
 import { below } from './dialects.js';
 
-/** The place at which a value breaks a schema, and the reason. */
+/** The location at which a value violates a schema, and the reason. */
 export interface Violation {
   /** A JSON pointer (RFC 6901); empty for the whole value. */
   readonly pointer: string;
-  /** The words that follow the name of the place, such as "must be string". */
+  /** The message that follows the location, such as "must be string". */
   readonly reason: string;
 }
 
 /**
- * A reason, the errors of Ajv, or the failure of a property or item. Most failures are discarded, as in `anyOf`, so
- * they are put into words only at the end.
+ * A reason, a list of Ajv errors, or the failure of a property or item. Most failures are discarded, as in `anyOf`, so
+ * they are formatted only at the end.
  */
 export type Failure = string | readonly ErrorObject[] | { readonly key: string; readonly failure: Failure };
 
@@ -22,7 +22,7 @@ export type Check = (value: unknown) => Failure | undefined;
 /** Parameters that Ajv's messages leave out. */
 const DETAILS = ['additionalProperty', 'propertyName', 'allowedValues'];
 
-/** The last error is the outermost. Up to `causes` of those that led to it are named too. */
+/** Formats a failure. The last error is the outermost, and up to `causes` underlying errors are included. */
 export function violationOf(failure: Failure, causes = 3): Violation {
   if (typeof failure === 'string') return { pointer: '', reason: failure };
   if ('key' in failure) return inside(below('', failure.key), violationOf(failure.failure, causes));

@@ -30,7 +30,7 @@ export type ServerConfig = Pick<ResolvedServerConfig, RequiredSetting> &
   Partial<Omit<ResolvedServerConfig, RequiredSetting>>;
 
 export async function withDefaults(config: ServerConfig): Promise<ResolvedServerConfig> {
-  // The watchdog kills the whole process, so an embedding program has to ask for it.
+  // The watchdog kills the whole process, so an embedding program must opt in.
   const defaults = await resolveConfig({ flags: { 'watchdog-timeout': '0' }, env: {}, readFile: () => '' });
   assert('config' in defaults, 'the default configuration is invalid');
   return { ...defaults.config, ...config };

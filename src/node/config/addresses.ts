@@ -2,7 +2,7 @@ import { isIP, isIPv4, isIPv6 } from 'node:net';
 
 const PORT_MAX = 65535;
 
-/** A host, IPv6 without brackets, and a port. */
+/** A host and a port. An IPv6 host has no brackets. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -26,7 +26,7 @@ export function parseAddress(text: string): Address {
   return { host: parseHost(host), port: parsePort(text.slice(colon + 1)) };
 }
 
-/** Reads a host name or an address, IPv6 with brackets or without; throws an Error that says what is wrong. */
+/** Parses a host name or IP address. Brackets around IPv6 are optional. Throws an Error if it is invalid. */
 export function parseHost(text: string): string {
   const bare = text.startsWith('[') && text.endsWith(']') ? text.slice(1, -1) : text;
   if (bare === '') throw new Error('the host is missing');
@@ -34,12 +34,12 @@ export function parseHost(text: string): string {
   if (isIP(bare) !== 0) return bare;
   if (!/^[A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9_.])?$/.test(bare))
     throw new Error(`${JSON.stringify(text)} is not a valid host name or address`);
-  // Four numbers with dots that are no address, such as 127.0.0.256, would be looked up as a name.
+  // An invalid dotted address such as 127.0.0.256 would otherwise be resolved as a host name.
   if (/^[0-9.]+$/.test(bare)) throw new Error(`${JSON.stringify(text)} is not a valid IPv4 address`);
   return bare;
 }
 
-/** Reads a port, 1 to 65535, or from `min`; throws an Error that says what is wrong. */
+/** Parses a port from `min` to 65535. Throws an Error if it is invalid. */
 export function parsePort(text: string, min = 1): number {
   const port = /^[0-9]{1,5}$/.test(text) ? Number(text) : Number.NaN;
   if (!(port >= min && port <= PORT_MAX))
@@ -47,12 +47,12 @@ export function parsePort(text: string, min = 1): number {
   return port;
 }
 
-/** Only processes of this machine reach it. */
+/** Whether only processes on this machine can reach the host. */
 export function isLoopback(host: string): boolean {
   return host.toLowerCase() === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 }
 
-/** Stands for every address of this machine, and so for none that another could dial. */
+/** Whether the host is 0.0.0.0 or ::, which can be bound but not advertised. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || (isIPv6(host) && /^[0:]+$/.test(host));
 }

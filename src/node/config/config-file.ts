@@ -4,7 +4,7 @@ import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
 import type { SourceReading, Written } from './server-config.js';
 import { yaml } from './yaml-library.js';
 
-/** Reads a configuration file; `read` gives its text or throws. */
+/** Parses a configuration file. `read` returns the file's text or throws. */
 export function settingsOfFile(path: string, read: (path: string) => string): SourceReading {
   let text: string;
   try {
@@ -63,7 +63,7 @@ function keyOf({ key }: Pair): { key: string; offset: number | undefined } {
   return { key: String(key.value), offset: key.range?.[0] };
 }
 
-/** The JavaScript value of a node. Aliases are resolved a few times at most: nested ones can stand for gigabytes. */
+/** Converts a YAML node to a JavaScript value. Aliases are limited, because nested ones can expand to gigabytes. */
 function plain(node: unknown, document: Document): unknown {
   // YAML reads 100.000 as 100, but its author may mean a hundred thousand.
   if (yaml().isScalar(node) && /^\d+\.\d{3}$/.test(node.source ?? '')) return node.source;

@@ -2,7 +2,7 @@ import type { Document } from 'yaml';
 import { LIMITS } from '../../base/index.js';
 import { yaml } from './yaml-library.js';
 
-/** Options of the client commands that a context may give, by their long names. */
+/** The long names of the client options that a context can set. */
 export const CONTEXT_OPTIONS = ['host', 'port', 'stream', 'api-key', 'token', 'ca', 'cluster-key'] as const;
 
 export type ContextOption = (typeof CONTEXT_OPTIONS)[number];
@@ -18,7 +18,7 @@ export interface Contexts {
   readonly byName: ReadonlyMap<string, Context>;
 }
 
-/** Reads the file. Throws an Error that says what is wrong, and never what is written there: it may be a secret. */
+/** Parses the contexts file. Errors never quote its values, which may be secrets. */
 export function parseContexts(text: string): Contexts {
   const byName = new Map<string, Context>();
   const { [CURRENT]: current, contexts, ...others } = recordIn(documentOf(text).toJS(ALIASES) ?? {}, 'the file');
@@ -31,14 +31,14 @@ export function parseContexts(text: string): Contexts {
   return { current, byName };
 }
 
-/** The same file, in which another context holds; all else stays as it was written. */
+/** Returns the file's text with another current context, preserving everything else. */
 export function withCurrentContext(text: string, name: string): string {
   const document = documentOf(text);
   document.set(CURRENT, name);
   return document.toString({ lineWidth: 0 });
 }
 
-/** The same file without a context. If that was the current one, none is current afterwards. */
+/** Returns the file's text without a context. If it was the current one, no context is current afterwards. */
 export function withoutContext(text: string, name: string): string {
   const document = documentOf(text);
   document.deleteIn(['contexts', name]);

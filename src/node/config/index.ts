@@ -1,3 +1,5 @@
+/** Defines a node's settings and resolves them from flags, the environment and the configuration file. */
+
 import type { ConfigInput, Resolution } from './server-config.js';
 
 export { VERSION } from '../version.js';
@@ -16,7 +18,7 @@ export const loadContexts = () => import('./contexts.js');
  * const resolution = await resolveConfig({ flags: { port: '3000' }, env: process.env, readFile });
  */
 export async function resolveConfig(input: ConfigInput): Promise<Resolution> {
-  // What it needs takes longer to load than a whole client command, which needs only the table.
+  // Imported lazily, because it takes longer to load than a client command takes to run. Those need only the options.
   const { resolveSettings } = await import('./resolve.js');
   return resolveSettings(input);
 }

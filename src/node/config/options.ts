@@ -4,7 +4,7 @@ export interface ServerOption {
   readonly short?: string;
   /** The value's placeholder in the help text. Absent for a boolean flag. */
   readonly argument?: string;
-  /** May be given several times; a comma list in the environment, a list in the file. */
+  /** Whether it can be given several times. The environment takes a comma-separated list, and the file a YAML list. */
   readonly repeatable?: true;
   readonly group: 'Network' | 'Cluster' | 'Storage' | 'Logs' | 'Settings';
   readonly summary: string;
@@ -15,9 +15,8 @@ export interface ServerOption {
 }
 
 /**
- * Every option of `flotilla serve`, by its long name. The command line, the
- * environment, the configuration file, the help text and docs/reference/configuration.md
- * all follow this table.
+ * Every option of `flotilla serve`, by its long name. This table defines the flags, environment variables,
+ * configuration keys, help text and docs/reference/configuration.md.
  */
 export const SERVER_OPTIONS = {
   port: {

@@ -22,7 +22,7 @@ export class OwnCertificate {
       const now = new Date();
       if (new Date(validTo) <= now) throw new Error(`the certificate has expired: it was valid until ${validTo}`);
       if (new Date(validFrom) > now) throw new Error(`the certificate is not valid before ${validFrom}`);
-      // It looks at the whole chain, and at how strong the key is.
+      // This validates the whole chain and the key strength.
       createSecureContext({ cert: text });
     });
     const key = this.readWith('--tls-key', this.keyFile, (text) => {

@@ -34,7 +34,7 @@ const HTTP_PORT_OFFSET = 1000;
 /** A leader must be able to miss a heartbeat without losing its followers. */
 const HEARTBEATS_PER_ELECTION_TIMEOUT = 2;
 
-/** How each setting is read; where it was not written, the table of options may say what stands for it. */
+/** The parser for each setting. An omitted setting takes its default from the option table. */
 const READERS = {
   port: portOrZero,
   host,
@@ -74,17 +74,17 @@ const READERS = {
 
 type Values = { readonly [Name in OptionName]: ReturnType<(typeof READERS)[Name]> };
 
-/** The work behind resolveConfig. */
+/** Implements `resolveConfig`. */
 export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
   const said = settingsSaid(input);
   const path = said.get('config')?.value;
-  // Few nodes have a file, and what reads one takes memory.
+  // Imported lazily, because few nodes have a configuration file and the YAML parser uses memory.
   const file =
     typeof path === 'string' ? (await import('./config-file.js')).settingsOfFile(path, input.readFile) : undefined;
   const settings: Settings = new Map([...(file?.settings ?? []), ...said]);
   const problems = [...(file?.problems ?? [])];
   const values = valuesOf(settings, problems);
-  // What depends on several settings is only looked at where each of them makes sense.
+  // Check combinations of settings only if each setting is valid.
   if (problems.length > 0) return { problems };
   const conflicts = conflictsOf(values, settings);
   if (conflicts.length > 0) return { problems: conflicts };
@@ -127,8 +127,8 @@ function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInpu
 }
 
 /**
- * What the command line says, and else the environment. An empty variable counts as none: that is how a compose file or
- * a unit leaves one out.
+ * Collects settings from the flags, falling back to the environment. An empty variable counts as unset, because Compose
+ * files and systemd units omit settings that way.
  */
 function settingsSaid({ flags, env }: ConfigInput): Settings {
   const settings = new Map<OptionName, Written>();
@@ -145,7 +145,7 @@ function settingsSaid({ flags, env }: ConfigInput): Settings {
   return settings;
 }
 
-/** Variables that look like ours and are none, except what Kubernetes sets for a service named flotilla-server. */
+/** Lists unknown variables with our prefix, except those that Kubernetes sets for a service named flotilla-server. */
 function strayVariables(environment: Environment): string[] {
   const known = new Set(OPTION_NAMES.map(environmentName));
   return Object.keys(environment).filter(
@@ -165,7 +165,7 @@ function unprefixedWarnings(environment: Environment): string[] {
   });
 }
 
-/** Complete where it adds no problem. */
+/** Parses all settings. The result is complete only if nothing was added to `problems`. */
 function valuesOf(settings: Settings, problems: string[]): Values {
   const values: Partial<Record<OptionName, unknown>> = {};
   for (const name of OPTION_NAMES) {
@@ -179,7 +179,7 @@ function valuesOf(settings: Settings, problems: string[]): Values {
   return values as Values;
 }
 
-/** Kubernetes sets such variables for every service; this one by chance bears the name of ours. */
+/** Kubernetes sets `<SERVICE>_PORT` to a tcp:// URL for every service, which can collide with our variable. */
 function hintFor(written: Written | undefined): string {
   return typeof written?.value === 'string' && written.value.startsWith('tcp://')
     ? '; Kubernetes sets this for a service named flotilla-server: give it another name, or set ' +
@@ -191,7 +191,7 @@ function sourceOf(written: Written | undefined, name: OptionName): string {
   return written?.source ?? `--${name}`;
 }
 
-/** What is wrong with settings that are each right by themselves. */
+/** Finds conflicts between settings that are individually valid. */
 function conflictsOf(values: Values, settings: Settings): string[] {
   const { port, host: bound, advertise, 'http-port': httpPort } = values;
   const { 'election-timeout': electionMs, 'heartbeat-interval': heartbeatMs } = values;
@@ -299,7 +299,7 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
   };
 }
 
-/** With any free gRPC port there is no HTTP port to derive, and none is opened. */
+/** The HTTP port defaults to an offset from the gRPC port. If that is 0 (any free port), HTTP is off by default. */
 function httpPortOf({ port, 'http-port': httpPort }: Values): number | undefined {
   const resolved = httpPort ?? (port === 0 ? 0 : port + HTTP_PORT_OFFSET);
   return resolved === 0 ? undefined : resolved;

@@ -7,16 +7,16 @@ import type { Address } from './addresses.js';
 import type { OptionName } from './options.js';
 import type { OwnCertificate } from './own-certificate.js';
 
-/** Every setting of a node, checked and complete. */
+/** The complete, validated settings of a node. */
 export interface ServerConfig {
   readonly actor: ActorId;
-  /** Address to bind, IPv6 without brackets. */
+  /** The address to bind. An IPv6 address has no brackets. */
   readonly host: string;
   /** The gRPC port, or 0 for any free port. */
   readonly port: number;
   /** The advertised address. Port 0 means the bound port. */
   readonly advertise: Address;
-  /** Bound on the same host; undefined: no HTTP. */
+  /** The HTTP port, bound on the same host. Undefined disables HTTP. */
   readonly httpPort: number | undefined;
   readonly insecure: boolean;
   /** The active key comes first. If empty, security is disabled. */
@@ -37,10 +37,10 @@ export interface ServerConfig {
   readonly corsOrigins: readonly string[];
   /** Networks that webhooks may reach in addition to public addresses. */
   readonly webhookNetworks: readonly Network[];
-  /** HOST:PORT, distinct; this node's own address may be among them. */
+  /** Distinct HOST:PORT addresses, which may include this node's own. */
   readonly peerAddresses: readonly string[];
   readonly electionTimeoutMs: number;
-  /** At most half of the election time-out. */
+  /** At most half of the election timeout. */
   readonly heartbeatIntervalMs: number;
   /** The maximum number of worker threads for reads and large batches, or 0. Default: one per core, up to 8. */
   readonly threads?: number | undefined;
@@ -71,16 +71,16 @@ export type Flags = Readonly<Partial<Record<OptionName, string | readonly string
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** A setting as it was written, and where. */
+/** A setting's raw value and its source. */
 export interface Written {
   readonly value: unknown;
-  /** Names the place for a message: the flag, the variable, or the key and line of the file. */
+  /** The source for error messages: the flag, the variable, or the key and line in the file. */
   readonly source: string;
 }
 
 export type Settings = ReadonlyMap<OptionName, Written>;
 
-/** What one source says; `problems` are sentences without an end mark. */
+/** The settings from one source. Each problem is a sentence without a final period. */
 export interface SourceReading {
   readonly settings: Settings;
   readonly problems: readonly string[];

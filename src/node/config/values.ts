@@ -18,10 +18,10 @@ import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule 
 import { parseNetwork } from '../../webhook/index.js';
 import { type Address, formatAddress, parseAddress, parseHost, parsePort } from './addresses.js';
 
-/** Makes a setting of what was written; throws an Error that says what is wrong. */
+/** Parses a setting's raw value. Throws an Error if it is invalid. */
 export type Reader<T> = (written: unknown) => T;
 
-/** Of one word or number. */
+/** A parser for a single scalar value. */
 function word<T>(read: (text: string) => T): Reader<T> {
   return (written) => {
     if (!isWord(written) && typeof written !== 'boolean') throw new Error('requires a single value');
@@ -29,7 +29,7 @@ function word<T>(read: (text: string) => T): Reader<T> {
   };
 }
 
-/** Of a setting that may be given several times, or not at all. */
+/** A parser for a setting with zero or more values. */
 function list<T>(read: (texts: readonly string[]) => T, max: number): Reader<T> {
   return (written = []) => {
     const words: readonly unknown[] = Array.isArray(written) ? written : [written];
@@ -47,7 +47,7 @@ function isWord(written: unknown): boolean {
   return typeof written === 'string' || typeof written === 'number';
 }
 
-/** Undefined where nothing was written. */
+/** Makes a parser return undefined for an omitted setting. */
 export function optional<T>(read: Reader<T>): Reader<T | undefined> {
   return (written) => (written === undefined ? undefined : read(written));
 }
@@ -69,7 +69,7 @@ export const flag = word((value) => {
   throw new Error(`${JSON.stringify(value)} is neither true nor false`);
 });
 
-/** A stream of the system's own. */
+/** The name of a stream that the node itself writes to. */
 export const ownStream = word((value) => {
   checkStreamName(value, 'STREAM');
   if (value.toLowerCase() === DEFAULT_STREAM)
@@ -79,21 +79,21 @@ export const ownStream = word((value) => {
 
 export const host = word(parseHost);
 
-/** Paths, as they are written. */
+/** File paths, which are not resolved. */
 export const paths = list((values) => values.map((value) => text(value)), LIMITS.clusterKeys);
 
-/** 0 is a port here, too: any free one, or none. */
+/** A port or 0, which means any free port or no port, depending on the option. */
 export const portOrZero = word((value) => parsePort(value, 0));
 
 export const address: Reader<Address> = word(parseAddress);
 
-/** Distinct addresses in their one spelling. */
+/** Addresses, normalized and deduplicated. */
 export const addresses = commaList(
   (values) => [...new Set(values.map((value) => formatAddress(parseAddress(value))))],
   LIMITS.peerAddresses,
 );
 
-/** As browsers write them. */
+/** Origins in the form that browsers send. */
 export const origins = commaList((values) => values.map(parseOrigin), LIMITS.corsOrigins);
 
 export const networks = commaList((values) => values.map(parseNetwork), LIMITS.webhookNetworks);
@@ -116,12 +116,12 @@ export const actor: Reader<ActorId> = word((value) => {
   return actorId(id);
 });
 
-/** A bare number. */
+/** A whole number. */
 export function count(min: number, max: number): Reader<number> {
   return quantity({ units: COUNT_UNITS, what: 'a whole number', min, max, show: String });
 }
 
-/** Bytes. */
+/** A size in bytes. */
 export function size(min: number, max: number): Reader<number> {
   return quantity({
     units: SIZE_UNITS,
@@ -138,12 +138,12 @@ const DURATION = {
   show: (ms: number) => `${ms}ms`,
 };
 
-/** Milliseconds. */
+/** A duration in milliseconds. */
 export function duration(min: number, max: number): Reader<number> {
   return quantity({ ...DURATION, min, max });
 }
 
-/** The same, or 0, which needs no unit and turns something off. */
+/** A duration in milliseconds, or 0 to disable a feature. The 0 needs no unit. */
 export function durationOrZero(min: number, max: number): Reader<number> {
   return quantity({ ...DURATION, min, max, zero: true });
 }
@@ -156,7 +156,7 @@ const LEVEL_SYNONYMS = new Map<string, LogLevel>([
   ['none', 'silent'],
 ]);
 
-/** LEVEL for all modules, MODULE=LEVEL for one; of several for the same the last one holds. */
+/** LEVEL sets all modules, and MODULE=LEVEL sets one. If a setting is repeated, the last one wins. */
 export const logLevels: Reader<LogLevels> = commaList((values) => {
   let general: LogLevel = 'info';
   const modules: Partial<Record<LogModule, LogLevel>> = {};
@@ -178,12 +178,12 @@ function oneOf<Word extends string>(words: readonly Word[], text: string, what: 
 
 interface Quantity {
   readonly units: Units;
-  /** What it has to look like. */
+  /** The expected form, for error messages. */
   readonly what: string;
   readonly min: number;
   readonly max: number;
   readonly show: (amount: number) => string;
-  /** A bare 0 is taken, too, whatever `min` is. */
+  /** Also accepts 0 without a unit, regardless of `min`. */
   readonly zero?: true;
 }
 

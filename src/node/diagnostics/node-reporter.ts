@@ -17,7 +17,7 @@ export interface ReportedNode {
   readonly budgets: () => Readonly<Record<BudgetName, BudgetUse>>;
 }
 
-/** Runs the health checks that need only this node, and collects the facts for the others. */
+/** Runs the health checks that need only this node, and collects the data for cluster-wide checks. */
 export class NodeReporter {
   private readonly parts: ReportedParts;
   private readonly node: ReportedNode;
@@ -55,7 +55,7 @@ export class NodeReporter {
 
   private async checkNode(member: ClusterMember | undefined): Promise<Finding[]> {
     const { directory, space, security } = this.parts;
-    // These two are full in normal operation.
+    // These two budgets can be exhausted in normal operation.
     const { databases: _databases, append_bytes: _appends, ...connections } = this.node.budgets();
     const ofDisk =
       directory.disk.isOfHost === true

@@ -13,7 +13,7 @@ export class GuestNode {
   readonly supervisor: NodeSupervisor;
   /** Resolves when the node has stopped and released everything. Never rejects. */
   readonly released: Promise<void>;
-  /** The error that stopped the node. It is set before any call is cut off. */
+  /** The error that stopped the node. It is set before any call is aborted. */
   failure: FlotillaError | undefined;
   private stopping: Promise<void> | undefined;
 
@@ -68,7 +68,7 @@ export class GuestNode {
     return isCurrent && this.supervisor.node?.readiness().ready === true;
   }
 
-  /** Hands over leadership and finishes the appends in flight. */
+  /** Transfers leadership and finishes the appends in flight. */
   stop(): Promise<void> {
     this.stopping ??= this.supervisor
       .stop('the store was closed')

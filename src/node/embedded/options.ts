@@ -63,7 +63,7 @@ export async function guestConfig(
   if (flags !== undefined) requireKnownKeys(flags, allowed, 'flags');
   const log = flags?.['log'] ?? (flags?.['log-dest'] === undefined ? 'silent' : undefined);
   const resolution = await resolveConfig({
-    // The readers check the types, as they do for a configuration file.
+    // The option parsers check the types, as they do for a configuration file.
     flags: { ...flags, ...fixed, log, 'watchdog-timeout': '0' } as Flags,
     env: {},
     readFile: (path) => readFileSync(path, 'utf8'),

@@ -80,7 +80,7 @@ function storeOf(node: GuestNode, bindsPort: boolean): Store {
   const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
   const closed = node.released.then(() => {
     if (node.failure === undefined) return;
-    // Connections to other members would keep working.
+    // Close the clients, because their connections to other members would keep working.
     if (!node.supervisor.isAlone) void clients.close();
     throw node.failure;
   });
@@ -108,7 +108,7 @@ function channelOf(node: GuestNode, bindsPort: boolean): ChannelSecurity {
     node.failure === undefined
       ? node.server
       : new FlotillaError('STORE_CLOSED', `the store stopped after a fatal error: ${node.failure.message}`);
-  // A single node may still be listed under the address that it had before.
+  // A single node may still be listed under its previous address.
   const isLocal = (address: string): boolean =>
     address === own ||
     !bindsPort ||

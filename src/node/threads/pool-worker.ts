@@ -26,7 +26,7 @@ export async function decode(task: BatchTask): Promise<unknown> {
   return moved(result, body !== undefined && isOwn ? [body] : []);
 }
 
-/** Returns a result without copying these buffers. */
+/** Wraps a result so that these buffers are transferred instead of copied. */
 function moved(result: unknown, views: readonly Uint8Array[]): unknown {
   const movable = { [Tinypool.transferableSymbol]: views.map(({ buffer }) => buffer), [Tinypool.valueSymbol]: result };
   return Tinypool.move(movable as unknown as Parameters<typeof Tinypool.move>[0]);

@@ -28,7 +28,7 @@ const DECODE_ATTEMPTS = 2;
 export class ThreadPool implements ScanThreads {
   private readonly options: ThreadPoolOptions;
   private pool: Tinypool | undefined;
-  /** `warm`: a thread has completed a task since there last were none. */
+  /** `warm` means that a thread has completed a task since the pool was last empty. */
   private state: 'cold' | 'starting' | 'warm' = 'cold';
   private isClosed = false;
   private demand = { steps: 0, sinceMs: 0 };
@@ -95,7 +95,9 @@ export class ThreadPool implements ScanThreads {
     return this.scans < this.options.size * LIMITS.scansPerThread;
   }
 
-  /** Starting a thread costs more than a few steps of a read, and no read waits for it. */
+  /**
+   * Starts threads in the background, and only under sustained demand, because a start costs more than a short read.
+   */
   private startOnDemand(): void {
     const nowMs = performance.now();
     if (nowMs - this.demand.sinceMs > LIMITS.threadIdleMs) this.demand = { steps: 0, sinceMs: nowMs };
@@ -119,7 +121,7 @@ export class ThreadPool implements ScanThreads {
         throw new FlotillaError('MESSAGE_TOO_LARGE', message, { cause });
       }
     }
-    // Heartbeats get a turn between two batches.
+    // Yield between batches so that heartbeats are not delayed.
     await nextTurn();
     this.requireOpen();
     if (size > 0) metrics.threads.fallbacks.inc({ task: 'decode' });
