@@ -6,19 +6,19 @@ import { childPostings, type EventIndex, type IndexTree, type Span } from './eve
 import type { CommittedLog, Turns } from './ports.js';
 import { inTurns } from './read-turns.js';
 
-/** An event, and how far what it caused is sought. */
+/** The root and the limits of a search for descendants. */
 export interface Ancestor {
   readonly id: EventId;
-  /** The record that holds it. */
+  /** The log index of the record that contains the event. */
   readonly index: LogIndex;
-  /** 1: only what it caused itself. */
+  /** A depth of 1 finds only direct children. */
   readonly maxDepth: number;
-  /** Events of other namespaces are left out, with all that they caused. */
+  /** Events in other namespaces are excluded, along with their descendants. */
   readonly within?: NamespaceFilter | undefined;
 }
 
 /**
- * The events that an event caused, directly or not, in log order up to the committed record `through`. Throws
+ * Yields the direct and indirect descendants of an event, in log order up to the committed record `through`. Throws
  * POSITION_REMOVED if retention overtakes the search.
  */
 export async function* descendantsOf(
@@ -34,7 +34,7 @@ export async function* descendantsOf(
     const indexed = await index.query(through, async (tree) =>
       next > log.begin.index ? await addIndexed(descent, span, { tree, log }, turns) : undefined,
     );
-    // The index forgets removed records silently. The log reports them.
+    // The index drops removed records silently, so fall back to the log, which reports them.
     const isAnswered = indexed !== undefined && next > log.begin.index;
     if (!isAnswered) descent.rollBack();
     const last = isAnswered ? indexed : await addRead(descent, span, log, turns);
@@ -57,7 +57,7 @@ async function addIndexed(
   const part = tree.parts.find(({ tail }) => from <= tail.index);
   if (part === undefined) return undefined;
   const span = { from, to: Math.min(to, part.tail.index) };
-  // Reading a record or a copy finds the children of every parent that is known by then.
+  // Reading a record or a copy finds the children of all parents known at that time.
   const additionsWhenRead = new Map<string, number>();
   for await (const { parent, posting } of childPostings(part, descent, span)) {
     if (turns.isDue) await turns.next();
@@ -81,7 +81,7 @@ async function addRead(descent: Descent, { from, to }: Span, log: CommittedLog, 
   return present(records.at(-1), 'a log read returned no records').index;
 }
 
-/** So many events are looked at without an interruption. */
+/** The number of events to process between yields. */
 const EVENTS_AT_ONCE = 1024;
 
 function* addingChildren(descent: Descent, records: readonly LogRecord[]): Work<void> {

@@ -2,20 +2,19 @@ import { firstWhere } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import type { CausedEvent } from './ports.js';
 
-/** An event that another one caused, directly or not. */
+/** An event that another event caused, directly or indirectly. */
 export interface Descendant extends CausedEvent {
-  /** 1: directly. */
+  /** 1 for a direct child. */
   readonly depth: number;
 }
 
-/** So many events are handed out at a time, and so long texts with them; twice as much is in memory. */
+/** The page size, in events and in total string length. Up to twice as much is kept in memory. */
 const PAGE_EVENTS = 1024;
 const PAGE_TEXT_LENGTH = 256 * 1024;
 
 /**
- * An event with all that it caused, directly or not, as far as that was found: of those that were handed out only their
- * ids are remembered. An event comes after what caused it, so where all up to some counter are known, what is found
- * behind it changes nothing before it.
+ * The state of a search for an event's descendants. Only the ids of events from earlier pages are kept. A child always
+ * follows its parent, so once all descendants up to a counter are known, later finds cannot change that prefix.
  */
 export class Descent {
   /** Children with counters from `begin` up to, but not including, `end` are wanted. Adding one may lower `end`. */
@@ -29,12 +28,12 @@ export class Descent {
     number,
     { readonly actor: number; readonly depth: number; readonly order: number }
   >();
-  /** Counters of those whose children are sought, ascending. */
+  /** The counters of the events whose children are searched for, in ascending order. */
   private parents: number[];
   private found: Descendant[] = [];
   private textLength = 0;
 
-  /** Nothing below `maxDepth` is sought; 1: only what the event caused itself. */
+  /** A `maxDepth` of 1 finds only direct children. */
   constructor(root: EventId, maxDepth: number, within?: NamespaceFilter) {
     this.within = within;
     this.begin = root.counter + 1;
@@ -52,7 +51,7 @@ export class Descent {
     return (this.known.get(counter)?.order ?? Number.POSITIVE_INFINITY) <= additions;
   }
 
-  /** Forgets what was added since the last {@link take}, because the search for it did not finish. */
+  /** Discards the events added since the last {@link take}, because their search did not finish. */
   rollBack(): void {
     if (this.found.length === 0) return;
     for (const { id } of this.found) this.known.delete(id.counter);
@@ -65,7 +64,7 @@ export class Descent {
     return (
       parent?.actor === parentId.actor &&
       parent.depth < this.maxDepth &&
-      // Nothing is caused by what came later, whatever its producer says: so there are no cycles.
+      // Ignore a parent id that points forward, which rules out cycles.
       counter > parentId.counter &&
       counter >= this.begin &&
       counter < this.end &&
@@ -84,7 +83,7 @@ export class Descent {
     if (this.found.length >= 2 * PAGE_EVENTS || this.textLength >= 2 * PAGE_TEXT_LENGTH) this.forgetLater();
   }
 
-  /** What was found, ascending. Unless that `isWhole`, there may be more where it was found: look there again. */
+  /** Returns the found events in ascending order. If `isWhole` is false, the same span must be searched again. */
   take(): { readonly events: readonly Descendant[]; readonly isWhole: boolean } {
     const events = this.sorted();
     const isWhole = this.end === Number.POSITIVE_INFINITY;
@@ -114,7 +113,7 @@ export class Descent {
     return this.found.sort((left, right) => left.id.counter - right.id.counter);
   }
 
-  /** Forgets the later half. What is left is whole: no event of it was caused by one of those. */
+  /** Discards the later half of the found events. The rest stays complete, because no event has a later parent. */
   private forgetLater(): void {
     const events = this.sorted();
     const later = events.splice(Math.max(1, events.length >>> 1));

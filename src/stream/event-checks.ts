@@ -27,7 +27,7 @@ interface CompiledSchema {
   readonly schema: JsonSchema;
 }
 
-/** A batch that was looked at, and what of it is to be appended. */
+/** The result of validating a batch, with the body to append. */
 export interface CheckedBatch extends BatchCheck {
   readonly body: PackedBody;
 }
@@ -38,14 +38,13 @@ export interface EventChecksOptions {
 }
 
 /**
- * Holds the events of batches against what their stream asks of them, on its leader: so the verdict is one, and rests
- * on the settings that stand before the batch in the log. It looks at one batch at a time, and
- * takes a part of each turn of the event loop.
+ * Validates batches against the stream's schemas. It runs on the leader, so there is a single verdict, based on the
+ * settings that precede the batch in the log. Batches are validated one at a time, in time slices.
  */
 export class EventChecks {
   private readonly group: StreamGroup;
   private readonly turns: ReadTurns;
-  /** What {@link compiled} was made of. */
+  /** The settings that {@link compiled} was built from. */
   private validation: Validation | undefined;
   private compiled: readonly CompiledSchema[] = [];
 
@@ -54,13 +53,13 @@ export class EventChecks {
     this.turns = turns;
   }
 
-  /** Whether a batch has to be looked at. */
+  /** Whether a batch needs validation. */
   areNeededFor({ body }: PackedBody): boolean {
     const { role, state } = this.group;
     return (role === 'leader' && state.machine.validation !== undefined) || isNameless(body);
   }
 
-  /** Throws INVALID_ARGUMENT where one of the schemas is none, or asks for what has no bound. */
+  /** Throws INVALID_ARGUMENT if a schema is invalid or its cost is unbounded. */
   async checkSchemas({ schemas = [] }: ValidationChanges, field: string): Promise<void> {
     await inTurns(this.turns, compilingNew(schemas, field));
   }
@@ -74,7 +73,7 @@ export class EventChecks {
     return false;
   }
 
-  /** `isStored`: else none of its events is kept as a dead letter. */
+  /** Validates a batch. If `isStored` is false, invalid events are rejected instead of becoming dead letters. */
   async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
     if (this.group.role !== 'leader') return { validation: ELSEWHERE, body };
     const { validation } = this.group.state.machine;
@@ -88,7 +87,9 @@ export class EventChecks {
   }
 }
 
-/** Never in force: a node that comes to lead the stream only now has to look at the batch again. */
+/**
+ * A sentinel that never equals the current settings, so a node that has just become leader validates the batch again.
+ */
 const ELSEWHERE: Validation = { schemas: [], deadLetters: false };
 
 function* compilingNew(schemas: readonly EventSchema[], field: string): Work<void> {
@@ -104,7 +105,7 @@ function* compilingNew(schemas: readonly EventSchema[], field: string): Work<voi
   }
 }
 
-/** Once for each change of the settings; what was there before is not compiled again. */
+/** Runs once per settings change, and reuses the schemas that are already compiled. */
 function* compiling(schemas: readonly EventSchema[], known: readonly CompiledSchema[]): Work<CompiledSchema[]> {
   const compiled: CompiledSchema[] = [];
   for (const { glob, schema: text } of schemas) {
@@ -115,7 +116,7 @@ function* compiling(schemas: readonly EventSchema[], known: readonly CompiledSch
   return compiled;
 }
 
-/** One that some leader has taken: where this node does not, that was a newer one. */
+/** Compiles a schema that a leader has accepted. If that fails, the leader must have run a newer release. */
 function* compilingStored(glob: string, text: string): Work<JsonSchema> {
   try {
     return yield* JsonSchema.compiling(text, 'stored');
@@ -125,13 +126,13 @@ function* compilingStored(glob: string, text: string): Work<JsonSchema> {
   }
 }
 
-/** Below it are the events that broke a schema, each under the namespace that it was sent with. */
+/** The parent namespace of events that violated a schema. Each event's original namespace is appended to it. */
 const DEAD_LETTERS = '/$dead';
 
-/** A batch's body has no ids: its events get theirs when it is appended. */
+/** A placeholder, because events get their ids only when the batch is appended. */
 const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 
-/** An event that is not what a schema asks for, or has no namespace. */
+/** An event that violates a schema or has no namespace. */
 interface Broken {
   readonly position: number;
   /** Such as `data at "/total" must be >= 0 (schema for "/orders/**")`. */
@@ -165,9 +166,9 @@ function* checking(
   return { body: sent, refusal: new FlotillaError(code, message) };
 }
 
-/** The events that can't be taken as they are, and undefined wherever others may have their turn. */
+/** Yields the invalid events, and undefined at points where the caller may pause. */
 function* breaking(body: BodyReader, schemas: readonly CompiledSchema[]): Generator<Broken | undefined, void, void> {
-  /** Undefined for the empty one. */
+  /** The schemas of each namespace, or undefined for the empty namespace. */
   const ofNamespaces: (CompiledSchema[] | undefined)[] = [];
   for (const namespace of body.namespaces) {
     ofNamespaces.push(namespace === '' ? undefined : schemas.filter(({ glob }) => glob.matches(namespace)));
@@ -196,7 +197,7 @@ function violationOf(schema: JsonSchema, json: unknown): string | undefined {
   return violation && `at ${excerpt(violation.pointer)} ${violation.reason}`;
 }
 
-/** The same batch: each event at its place, and those that are broken as dead letters. */
+/** Repacks a batch, replacing each invalid event with a dead letter at the same position. */
 function withDeadLetters(body: BodyReader, broken: readonly Broken[]): PackedBody {
   const reasons = new Map(broken.map(({ position, reason }) => [position, reason]));
   const events = Array.from({ length: body.count }, (_, position) => {
@@ -210,7 +211,7 @@ function withDeadLetters(body: BodyReader, broken: readonly Broken[]): PackedBod
   return packBody(events);
 }
 
-/** Where a batch has dead letters. */
+/** Returns the positions of the dead letters in a batch. */
 export function deadLettersIn(body: BodyReader): number[] {
   const positions: number[] = [];
   for (let position = 0; position < body.count; position++) {
@@ -220,7 +221,7 @@ export function deadLettersIn(body: BodyReader): number[] {
   return positions;
 }
 
-/** An event without a content type is taken for JSON. */
+/** An event without a content type is treated as JSON. */
 function jsonOf(body: BodyReader, position: number): { readonly json: unknown } | { readonly problem: string } {
   const contentType = body.contentTypeOf(position) ?? 'application/json';
   if (!isJsonType(contentType)) return { problem: `must be JSON, not ${excerpt(contentType)}` };

@@ -15,7 +15,7 @@ import { Replays } from './replays.js';
 import type { SkipCount } from './skip-count.js';
 
 export interface ReadAheadOptions {
-  /** Its state when the runner started. */
+  /** The consumer group's state when the runner started. */
   readonly group: ConsumerGroup;
   readonly log: ScannedLog;
   readonly clock: Clock;
@@ -28,15 +28,15 @@ export interface ReadAheadOptions {
   readonly signal: AbortSignal;
   /** Must add the events to the lanes. */
   readonly onRead: (events: readonly OpenEvent[]) => void;
-  /** Retention has removed the events before this counter. */
+  /** Called when retention has removed the events before `firstCounter`. */
   readonly onRemoved: (firstCounter: number) => void;
 }
 
-/** If fewer events than this fill a group's memory, they are large, and it may read beyond its limit. */
+/** A consumer group whose memory is filled by fewer events than this may read beyond its limit. */
 const FEW_EVENTS = 16;
 const RELOADS_AT_ONCE = 64;
 
-/** Decides which events of a consumer group are in memory. Reads, evictions and retention take turns in one loop. */
+/** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
 export class ReadAhead {
   private readonly options: ReadAheadOptions;
   private readonly feed: Feed;
@@ -45,7 +45,7 @@ export class ReadAhead {
   /** The counter after which the range of the next event starts. */
   private covered: number;
   private firstCounter = 1;
-  /** Runs while consumers are idle because memory is full. */
+  /** A timer that runs while consumers are idle because memory is full. */
   private starving: Timer | 'expired' | undefined;
   private resume: (() => void) | undefined;
 
@@ -64,7 +64,7 @@ export class ReadAhead {
     this.resume = undefined;
   };
 
-  /** These events have been settled or skipped. */
+  /** Records that these events have been settled or skipped. */
   closed(events: readonly OpenEvent[]): void {
     this.deferred.closed(events);
     this.options.memory.changed(-weightOf(events));
@@ -140,7 +140,7 @@ export class ReadAhead {
         this.covered = event.counter;
       }
     else if (this.covered < feed.through) {
-      // Deferred events lie in the gaps. A gap must be settled before their cursor advances or is deleted.
+      // The gaps contain deferred events. A gap must be settled before their cursor advances or is deleted.
       const own = joined(events.map(({ counter }) => [counter, counter]));
       progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
       this.covered = feed.through;
@@ -197,7 +197,7 @@ export class ReadAhead {
     this.starving = undefined;
   }
 
-  /** Waits until gaps and cursors are committed. Consumers keep their leases while the log refuses writes. */
+  /** Waits until gaps and cursors are committed. Consumers keep their leases while the log rejects writes. */
   private async commit(): Promise<void> {
     const { progress, signal, clock } = this.options;
     while (progress.hasUncommittedPasses && !signal.aborted)
@@ -215,7 +215,7 @@ export class ReadAhead {
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
     const skipped = skips.take(this.feed.through, (namespace) => this.deferred.nextOf(namespace));
-    // Settling the range with its count keeps the next leader from counting it again.
+    // Settling the range together with its count keeps the next leader from counting it again.
     if (this.feed.through < firstCounter - 1) {
       progress.pass({ gaps: [[this.covered + 1, firstCounter - 1]] });
       this.covered = firstCounter - 1;

@@ -4,17 +4,17 @@ import type { ScannedLog } from './log-scan.js';
 import { parkedEventOf } from './parked.js';
 import { parkedCopies } from './parked-copies.js';
 
-/** An event that comes to its group again, and what is settled with it: counters of copies. */
+/** A parked event to redeliver, and the counter range of parked copies that is settled with it. */
 export interface Replay {
   readonly event: Event;
   readonly range: CounterRange;
 }
 
-/** Finds the parked events that a group is to get again, each once. */
+/** Finds the parked events that are marked for replay, and returns each one once. */
 export class Replays {
   private readonly log: ScannedLog;
   private readonly name: string;
-  /** Counters of copies that were looked at. */
+  /** The counter ranges that have been scanned. */
   private seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
 
@@ -27,7 +27,7 @@ export class Replays {
     return this.walk !== undefined || this.unseen() !== undefined;
   }
 
-  /** Some of them; none where there are no more for now. */
+  /** Returns the next page of replays, or an empty array if there are currently none. */
   async next(): Promise<readonly Replay[]> {
     for (;;) {
       this.walk ??= this.begin();
@@ -56,7 +56,7 @@ export class Replays {
   private replaysIn(copies: readonly Event[], [first]: CounterRange): Replay[] {
     return copies.map((copy) => {
       const last = copy.id.counter;
-      // From behind the one before it: so what is left to replay does not fall to pieces.
+      // Start right after the previous range, so that the remaining replay ranges do not fragment.
       const before = this.seen.findLast(([, end]) => end < last)?.[1] ?? 0;
       const range = [Math.max(first, before + 1), last] as const;
       this.note(range);

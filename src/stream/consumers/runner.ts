@@ -18,10 +18,10 @@ import { ReadAhead, type ReadAheadOptions } from './read-ahead.js';
 export interface RunnerOptions
   extends Pick<ReadAheadOptions, 'group' | 'log' | 'clock' | 'activeVersion' | 'memory' | 'skips'> {
   readonly term: Term;
-  /** Delivery ids start here. No other runner uses the same ones. */
+  /** The start of this runner's range of delivery ids, which no other runner uses. */
   readonly firstDelivery: number;
   readonly append: AppendProgress;
-  /** Called once, when it stops for any reason. A consumer that joins later needs a new runner. */
+  /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
   readonly onStopped: () => void;
 }
 
@@ -32,7 +32,7 @@ export interface RunnerFigures {
   readonly skipped: number;
 }
 
-/** Finding expired leases takes a pass over all of them, so passes are at least this far apart per lease. */
+/** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
 const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
 
 /** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
@@ -43,7 +43,7 @@ export class Runner {
   private readonly leases: Leases;
   private readonly dispatcher: Dispatcher;
   private readonly readAhead: ReadAhead;
-  /** Failures from before this runner, by key. */
+  /** Failures recorded before this runner started, by event key. */
   private readonly failed: ReadonlyMap<number, FailedEvent>;
   /** Events that are waiting for a retry. */
   private readonly pauses = new Map<OpenEvent, Timer>();
@@ -108,7 +108,7 @@ export class Runner {
     this.plan();
   }
 
-  /** Ends all memberships. The next runner redelivers the unsettled events. */
+  /** Disconnects all consumers. The next runner redelivers the unsettled events. */
   stop(reason: FlotillaError): void {
     if (this.ending.signal.aborted) return;
     this.ending.abort();
@@ -135,7 +135,7 @@ export class Runner {
     this.planPosition();
   }
 
-  /** Everything that becomes ready in one turn of the event loop is sent together. */
+  /** Schedules a dispatch, so that all events that become ready in one event loop iteration are sent together. */
   private plan(): void {
     if (this.isPlanned) return;
     this.isPlanned = true;
@@ -197,7 +197,7 @@ export class Runner {
       if (batch === undefined) await this.progress.note(changes);
       else place = await this.progress.noteWith(changes, batch);
     } catch (error) {
-      // The consumer keeps the events and may answer again.
+      // The consumer keeps the events and may settle them again.
       for (const open of settled) open.isSettling = false;
       this.renew(settled);
       throw error;
@@ -219,7 +219,7 @@ export class Runner {
     this.planPosition();
   }
 
-  /** Without this, the lag would include events that the filter leaves out until it matches one again. */
+  /** Schedules a commit of the position. Otherwise, the lag would include non-matching events until the next match. */
   private planPosition(): void {
     if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.ending.signal.aborted) return;
     const again = (): void => {
@@ -232,7 +232,7 @@ export class Runner {
     });
   }
 
-  /** Resolves when the outcome is committed. */
+  /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
   private async refuse(open: OpenEvent, refusal: Refusal, report?: AttemptReport): Promise<void> {
     const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
@@ -287,7 +287,7 @@ export class Runner {
     else this.pauses.set(open, this.options.clock.after(pauseMs, again));
   }
 
-  /** The copy is appended atomically with the progress. */
+  /** Appends the parked copy atomically with the progress. */
   private async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
     const body = parkedCopy(this.options.group.name, open, reason);
     try {
@@ -317,7 +317,7 @@ export class Runner {
     this.progress.pass({ events, skipped: events.length });
     this.readAhead.closed(waiting);
     this.closed(heads);
-    // Progress counts toward `maxBytes`, so writing it now could remove more events, and so on without end.
+    // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.
     if (this.progress.hasUncommittedPasses && this.options.log.group.state.machine.settings?.maxBytes === undefined)
       this.progress.flush().catch(() => undefined);
   }
@@ -332,7 +332,7 @@ export class Runner {
     this.endWithoutMembers();
   }
 
-  /** Frees the memory of an abandoned group. The delay lets consumers reconnect. */
+  /** Stops the runner of an abandoned consumer group to free its memory. The delay lets consumers reconnect. */
   private endWithoutMembers(): void {
     if (this.dispatcher.members.size > 0) return;
     this.idleTimer = this.options.clock.after(LIMITS.abandonedGroupMs, () => {
@@ -365,7 +365,7 @@ export class Runner {
   }
 }
 
-/** Answers nearly always come in the order of their deliveries. */
+/** Optimized for ascending ids, because events are nearly always settled in delivery order. */
 function hasDuplicates(ids: readonly number[]): boolean {
   return ids.some((id, at) => at > 0 && id <= (ids[at - 1] ?? 0)) && new Set(ids).size < ids.length;
 }

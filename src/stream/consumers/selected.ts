@@ -21,12 +21,12 @@ export function groupFilter(terms: FilterTerms, only?: string): GroupFilter {
   return withDueCopies({ ...filter, namespaces: { prefixes: [only + NAME_END], names: [only], matches } });
 }
 
-/** The events behind a counter that a filter selects, in order. */
+/** Returns the events after a counter that match a filter, in order. */
 export function selected(found: LogMatches, filter: GroupFilter, afterCounter: number): Work<Event[]> {
   return selectedAs((event) => event, found, filter, afterCounter);
 }
 
-/** The same, each as `keep` makes it. */
+/** Like {@link selected}, but maps each event through `keep`. */
 export function* selectedAs<Kept>(
   keep: (event: QueuedEvent) => Kept,
   found: LogMatches,

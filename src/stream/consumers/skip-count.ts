@@ -7,7 +7,7 @@ import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
 /** Unsettled events that retention is about to remove. */
 interface Preview {
-  /** Their counters by deferred namespace. All others are under the empty name. */
+  /** The events' counters by deferred namespace. Events of other namespaces are under the empty string. */
   readonly counters: Map<string, number[]>;
   readonly first: number;
   /** The lowest cursor of a deferred namespace, or infinity. */
@@ -28,7 +28,7 @@ export class SkipCount {
   private preview: Preview | undefined;
   /** Removed events before this counter have been counted. */
   private next = 1;
-  /** Not yet part of the group's progress. */
+  /** The number of skipped events not yet added to the consumer group's progress. */
   private untaken = 0;
 
   constructor(log: CountedLog, name: string) {
@@ -67,13 +67,15 @@ export class SkipCount {
     this.untaken = 0;
   }
 
-  /** The unrecorded count of a group that has no runner. */
+  /** Returns the uncommitted count of a consumer group that has no runner. */
   whileIdle(): number {
     this.untaken = this.take(0, () => 0);
     return this.untaken;
   }
 
-  /** Returns the count since the last call. It leaves out events that the runner has read, as given by its cursors. */
+  /**
+   * Returns the count since the last call, excluding events that the runner has already read according to its cursors.
+   */
   take(feedThrough: number, nextOf: (namespace: string) => number | undefined): number {
     const { firstCounter } = firstOf(this.log.group);
     const group = this.log.group.state.machine.groups.get(this.name);

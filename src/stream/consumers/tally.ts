@@ -5,12 +5,12 @@ import type { Semaphore } from '../../raft-group/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
-/** A set of events: those in some ranges of counters, and those from the cursor of their namespace to `end`. */
+/** A set of events, defined by counter ranges plus per-namespace cursors, each of which extends to `end`. */
 export class EventSet {
   readonly ranges: readonly CounterRange[];
   readonly cursors: ReadonlyMap<string, number>;
   readonly end: number;
-  /** The counters that members of the set can have. */
+  /** The counter ranges that may contain events of the set. */
   readonly extent: readonly CounterRange[];
 
   constructor(ranges: readonly CounterRange[], end: number, cursors: ReadonlyMap<string, number> = new Map()) {
@@ -40,7 +40,7 @@ export class EventSet {
   }
 }
 
-/** One range, or none if it would be empty. */
+/** Returns a list with one range, or an empty list if `first > last`. */
 export function rangeOf(first: number, last: number): CounterRange[] {
   return first <= last ? [[first, last]] : [];
 }
@@ -95,7 +95,7 @@ export class Tally {
     this.filter = filter;
   }
 
-  /** What is known about a set without reading. */
+  /** Returns the count that is available from cached subtotals, without reading the log. */
   known(set: EventSet): Count {
     const buckets = this.validFor(set);
     const [[uncounted] = [set.end + 1]] = without(set.extent, rangesOf(buckets));
@@ -103,7 +103,7 @@ export class Tally {
     return { ...sumOf(counted), through: uncounted - 1 };
   }
 
-  /** Counts a set, or a newer one that is requested meanwhile. The result is partial if the log cannot be read. */
+  /** Counts a set. Queued requests are coalesced into the newest. The result is partial if the log cannot be read. */
   count(set: EventSet): Promise<Count> {
     if (this.queued === undefined) {
       const result = this.running.then(() => this.recount(this.queued?.set ?? set));
@@ -178,7 +178,7 @@ export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {
   };
 }
 
-/** The part of a range from its first to its last counter that is in `ranges`. */
+/** Trims a range to its first and last counters that are in `ranges`. Returns undefined if they do not overlap. */
 function overlap(ranges: readonly CounterRange[], [first, last]: CounterRange): CounterRange | undefined {
   const lowest = ranges[firstWhere(ranges, (range) => range[1] >= first)];
   const highest = ranges[firstWhere(ranges, (range) => range[0] > last) - 1];

@@ -7,36 +7,40 @@ import type { Consumers } from './consumers.js';
 import type { Delivery, Refusal, Seat, Settlement } from './member.js';
 
 export interface WebhookMemberOptions {
-  /** As it is while this member is in it: another one joins when it changes. */
+  /** Constant for the lifetime of this consumer. A change to the consumer group starts a new one. */
   readonly group: WebhookGroup;
-  /** Names the stream to targets. */
+  /** Identifies the stream to webhook targets. */
   readonly source: string;
   readonly transport: WebhookTransport;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** A target that answers this wants nothing more. */
+/** A target that returns this status wants no further deliveries. */
 const GONE = 410;
 
 const MINUTE_MS = 60_000;
 
-/** Retry-After may ask for a year. */
+/** Caps the retry delay, because Retry-After can be arbitrarily long. */
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
 
-/** After these another node leads: its requests would meet those that are still under way here. */
+/**
+ * Errors that mean another node takes over. In-flight requests are aborted so that they do not overlap with its own.
+ */
 const LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'SHUTTING_DOWN']);
 
-/** Sends the events of a webhook's group, and answers for them by what the target says. */
+/** Sends the events of a webhook's consumer group and settles them according to the target's responses. */
 export class WebhookMember {
   private readonly options: WebhookMemberOptions;
   private readonly lost = new AbortController();
   private readonly underWay = new Set<Promise<void>>();
-  /** Whether the webhook pauses, once it is asked to: nothing is sent before that is known, or after it. */
+  /**
+   * Set when a pause is requested. Resolves to whether it was committed. Deliveries wait for it, and stop if it was.
+   */
   private pausing: Promise<boolean> | undefined;
-  /** When the rate limit allows the next request. */
+  /** The earliest time at which the rate limit allows the next request. */
   private nextMs = Number.NEGATIVE_INFINITY;
-  /** Each gives up a request that waits for that. */
+  /** Callbacks that cancel the requests waiting for the rate limit. */
   private readonly waiting = new Set<() => void>();
 
   constructor(options: WebhookMemberOptions) {
@@ -44,8 +48,9 @@ export class WebhookMember {
   }
 
   /**
-   * Resolves when the group has ended here and all that was under way is answered for: who joins then sends nothing a
-   * second time. Rejects as `Consumers.join`. `isCurrent`: the group has not changed before it was joined.
+   * Resolves when the consumer group has stopped on this node and all in-flight deliveries are settled, so that a
+   * successor sends no duplicates. Rejects like `Consumers.join`. `isCurrent` reports whether the consumer group was
+   * still unchanged when it was joined.
    */
   async run(consumers: Pick<Consumers, 'join'>, isCurrent: () => boolean): Promise<void> {
     let end: () => void = () => undefined;
@@ -98,7 +103,7 @@ export class WebhookMember {
     seat.grant(1);
   }
 
-  /** Resolves when the rate limit allows one more request; with false where the group has ended before. */
+  /** Resolves to true when the rate limit allows another request, or to false if the consumer group stops first. */
   private async isAllowed(): Promise<boolean> {
     const { group, clock } = this.options;
     const { maxPerMinute } = group.webhook;
@@ -116,7 +121,10 @@ export class WebhookMember {
     });
   }
 
-  /** Whether it is in the log. What the target took is not sent again only because that could not be written down. */
+  /**
+   * Resolves to whether the settlement was committed. Acknowledgements are retried, so that a failed log write does not
+   * cause an accepted event to be sent again.
+   */
   private async settle(seat: Seat, settlement: Settlement): Promise<boolean> {
     while (!this.lost.signal.aborted) {
       try {
@@ -145,7 +153,7 @@ export class WebhookMember {
     const { settings } = group;
     if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: reasonFor(attempt) };
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
-    // Targets that fail together are not asked together again.
+    // Jitter keeps deliveries that failed together from being retried together.
     const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));
     return { retryMs: Math.ceil(Math.min(PAUSE_MS_MAX, pauseMs)) };
   }

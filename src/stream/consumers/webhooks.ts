@@ -11,11 +11,11 @@ export interface WebhooksOptions {
   readonly group: StreamGroup;
   readonly clock: Clock;
   readonly random: Random;
-  /** Absent: nothing is sent from here. */
+  /** If absent, this node does not deliver webhooks. */
   readonly webhooks?: WebhookTransport;
 }
 
-/** The webhooks of a stream, which run on its leader: each is the one member of the consumer group of its name. */
+/** Runs a stream's webhooks on its leader. Each is the only consumer in the consumer group of the same name. */
 export class Webhooks {
   private readonly options: WebhooksOptions;
   private readonly consumers: Pick<Consumers, 'join'>;
@@ -27,7 +27,10 @@ export class Webhooks {
     this.consumers = consumers;
   }
 
-  /** Called often: begins what is to run here and does not yet. It ends with its group, when that is changed, too. */
+  /**
+   * Starts the webhooks that should be running on this node. Called frequently. A webhook stops when its consumer group
+   * stops or changes.
+   */
   notice(): void {
     const { group, webhooks } = this.options;
     if (webhooks === undefined || group.role !== 'leader' || this.isStopped) return;
@@ -36,12 +39,12 @@ export class Webhooks {
         void this.run(state, webhooks);
   }
 
-  /** What runs ends with its group. */
+  /** Prevents further starts. Running webhooks stop with their consumer groups. */
   stop(): void {
     this.isStopped = true;
   }
 
-  /** Sends an event that is none of the stream; nothing is written down. */
+  /** Sends a test event that is not part of the stream. Nothing is recorded. */
   async try(webhook: Webhook, event: EventJson): Promise<WebhookAttempt> {
     const { webhooks: transport, clock } = this.options;
     if (transport === undefined) throw new FlotillaError('NOT_READY', 'webhook delivery is disabled on this node');

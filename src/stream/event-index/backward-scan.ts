@@ -15,7 +15,7 @@ export class BackwardScan {
     this.log = log;
   }
 
-  /** The last records of a span, in log order; at least one. */
+  /** Returns the last records of a span in log order, at least one. */
   async read({ from, to }: Span): Promise<LogRecord[]> {
     for (;;) {
       const first = Math.max(from, to - this.size + 1);

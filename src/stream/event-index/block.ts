@@ -21,7 +21,7 @@ export function appendChecksum(sink: ByteSink, start: number, seed: number): voi
   sink.uint32(crc32(sink.from(start), seed));
 }
 
-/** Verifies what {@link appendChecksum} protects, and returns it without the checksum. */
+/** Verifies data written with {@link appendChecksum}, and returns it without the checksum. */
 export function verified(bytes: Uint8Array, seed: number, what: string): Buffer {
   const end = bytes.byteLength - CHECKSUM_BYTES;
   if (end > 0) {

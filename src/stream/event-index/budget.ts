@@ -14,7 +14,7 @@ export interface BudgetUser {
 
 /** The memory and CPU time that the indexes of all streams on a node share. */
 export class IndexBudget implements BlockBudget {
-  /** Separate from the readers' turns, so that scans cannot starve a rebuild. */
+  /** Separate from the readers' time slices, so that scans cannot starve a rebuild. */
   readonly turns: ReadTurns;
   readonly updates = new Semaphore(4);
   readonly flushes = new Semaphore(4);
@@ -23,7 +23,7 @@ export class IndexBudget implements BlockBudget {
   /** The size of each user's memory tables. */
   private readonly users = new Map<BudgetUser, number>();
   private tableBytes = 0;
-  /** The size of each run's cached blocks, in the order in which the runs began to cache. */
+  /** The size of each run's cached blocks, in the order in which the runs were first cached. */
   private readonly runs = new Map<Run, number>();
   private blockBytes = 0;
   private timer: Timer | undefined;

@@ -1,9 +1,9 @@
 import { counterIn, counterKey, KEY_KINDS } from './keys.js';
 import type { IndexPart, Posting, Span } from './posting.js';
 
-/** The events whose children are sought. Both members may change while children are found. */
+/** The events whose children are searched for. Both properties may change as children are found. */
 export interface Parents {
-  /** The least counter of such an event from `from` on, or Infinity. */
+  /** Returns the lowest parent counter at or after `from`, or Infinity. */
   nextParent(from: number): number;
   /** Only children below this counter are wanted. */
   readonly end: number;

@@ -6,13 +6,13 @@ import type { MemoryTable } from './memory-table.js';
 
 interface CopyFile {
   readonly name: string;
-  /** The address of its first byte. */
+  /** The address of the file's first byte. */
   readonly address: number;
-  /** It holds copies from the records after this log index. */
+  /** The file holds copies from the records after this log index. */
   readonly after: number;
 }
 
-/** A file grows to this share of all files, so that there are few of them and retention still frees space. */
+/** A file grows to this fraction of the total size, so that there are few files and retention still frees space. */
 const FILE_SHARE = 1 / 8;
 const WRITE_BYTES = 256 * 1024;
 
@@ -22,7 +22,7 @@ export class CopyFiles {
   /** In ascending order. */
   private readonly files: CopyFile[];
 
-  /** Takes the files among `names` that start before the address `end`. */
+  /** Uses the files in `names` that start before the address `end`. */
   constructor(folder: IndexReader, names: readonly string[], end: number) {
     this.folder = folder;
     this.files = names
@@ -48,7 +48,7 @@ export class CopyFiles {
     return this.folder.read(file.name, address - file.address, length);
   }
 
-  /** Writes a table's copies durably, over whatever an interrupted attempt has left. */
+  /** Writes a table's copies durably, overwriting any data from an interrupted attempt. */
   async append(folder: IndexFolder, { after, copies: { address, sink } }: MemoryTable, turns: Turns): Promise<void> {
     if (sink.byteLength === 0) return;
     const { files } = this;
@@ -62,7 +62,7 @@ export class CopyFiles {
     );
   }
 
-  /** Forgets the files that hold only removed records, or `all` files, and returns their names. */
+  /** Drops the files that hold only removed records, or `all` files, from the list and returns their names. */
   expire(removedThrough: number, all: boolean): string[] {
     const expired = all ? this.files.length : firstWhere(this.files, ({ after }) => after > removedThrough) - 1;
     return this.files.splice(0, expired).map(({ name }) => name);

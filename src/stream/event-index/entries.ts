@@ -77,7 +77,7 @@ function firstDifference(bytes: Uint8Array, left: number, right: number, depth: 
   return leftLength === rightLength ? limit : end;
 }
 
-/** The next bytes of a key as a number in base 257, in which 0 stands for the end of the key. */
+/** The next bytes of a key as a number in base 257, in which 0 represents the end of the key. */
 function digitOf(bytes: Uint8Array, entry: number, depth: number): number {
   const end = keyEnd(bytes, entry);
   let digit = 0;
