@@ -1,6 +1,6 @@
 /**
- * What a program in any language finds: reflection, the standard health service, plain protobuf. buf stands for all of
- * them.
+ * Tests the standard gRPC surface that any language can use: reflection, the health service and plain protobuf. buf
+ * serves as the generic client.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -14,11 +14,11 @@ import { CommandProcess, type CommandResult, ROOT } from '../../support/processe
 const BUF = join(ROOT, 'node_modules', '.bin', 'buf');
 
 test(
-  'buf curl appends and reads through reflection, at any node',
+  'buf curl appends and reads through reflection on any node',
   withReadyCluster({}, async (cluster, context) => {
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
 
-    await context.test('Append answers with a receipt', async () => {
+    await context.test('Append returns a receipt', async () => {
       const events = [
         {
           namespace: '/curl',
@@ -35,7 +35,7 @@ test(
       assert.match(receipt.incarnation, /^[0-9a-f]{32}$/);
     });
 
-    await context.test('Produce answers each request, and tells where the leader is', async () => {
+    await context.test("Produce acknowledges each request and reports the leader's address", async () => {
       const requests = [1, 2].map((requestId) =>
         JSON.stringify({ requestId, events: [{ namespace: '/stream', data: base64(`${requestId}`) }] }),
       );
@@ -52,7 +52,7 @@ test(
       );
     });
 
-    await context.test('Read answers with the events', async () => {
+    await context.test('Read returns the events', async () => {
       const responses = messages(await curl(first, 'EventService/Read', { glob: '/curl' }));
       assert.deepEqual(Object.keys(responses[0] ?? {}), ['started']);
       const { events } = v.parse(
@@ -68,7 +68,7 @@ test(
       assert.deepEqual([empty?.id, empty?.['data']], ['0000000000000000000200002', undefined]);
     });
 
-    await context.test('GetStatus names the members', async () => {
+    await context.test('GetStatus lists the members', async () => {
       const status = v.parse(
         v.object({ nodes: v.array(v.looseObject({ role: v.string() })) }),
         await ok(curl(first, 'ClusterService/GetStatus', {})),
@@ -80,7 +80,7 @@ test(
       ]);
     });
 
-    await context.test('a refusal has its status and our code', async () => {
+    await context.test('a rejected call returns a gRPC status and names the field', async () => {
       const { code, stderr } = await curl(second, 'EventService/Append', { events: [{ namespace: '' }] });
       assert.notEqual(code, 0);
       assert.match(stderr, /"code": "invalid_argument"/);
@@ -99,7 +99,7 @@ test(
       }
     });
 
-    await context.test('the health service answers SERVING, for the whole and for each service', async () => {
+    await context.test('the health service reports SERVING for the server and for each service', async () => {
       for (const service of ['', 'flotilla.v1.EventService', 'flotilla.v1.ClusterService'])
         assert.equal(await healthOf(third, service), SERVING);
     });
@@ -125,7 +125,7 @@ async function buf(args: readonly string[], input = ''): Promise<CommandResult> 
   return await command.result();
 }
 
-/** Calls a method with one message, or with the text of several. */
+/** Calls a method with one message, or with a string of several JSON messages. */
 async function curl(node: ClusterNode, method: string, data: object | string): Promise<CommandResult> {
   const text = typeof data === 'string' ? data : JSON.stringify(data);
   return await buf(['--data', '@-', `http://${node.address}/flotilla.v1.${method}`], text);
@@ -135,7 +135,7 @@ async function ok(calling: Promise<CommandResult>): Promise<unknown> {
   return messages(await calling)[0];
 }
 
-/** buf prints one JSON message after the other, each over several lines. */
+/** Parses buf's output, which is a sequence of multi-line JSON messages. */
 function messages({ code, stdout, stderr }: CommandResult): Record<string, unknown>[] {
   assert.equal(code, 0, stderr);
   return stdout
@@ -150,7 +150,7 @@ function base64(text: string): string {
 
 const SERVING = 1;
 
-/** grpc.health.v1: field 1 of the request is the service's name, of the response its status. */
+/** Calls grpc.health.v1. Field 1 is the service name in the request and the status in the response. */
 async function healthOf(node: ClusterNode, service: string): Promise<number | undefined> {
   const client = new Client(node.address, credentials.createInsecure());
   const request = Buffer.from([0x0a, service.length, ...Buffer.from(service)]);

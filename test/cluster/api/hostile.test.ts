@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { scaled } from '../../support/scale.js';
 
-test('nodes live through hostile input, within their memory, and lose nothing', async (context) => {
+test('nodes survive hostile input with bounded memory and no data loss', async (context) => {
   const args = ['--import', 'tsx', 'scripts/hostile.ts', '--minutes', scaled('0.25', '2'), '--seed', '1', '--untimed'];
   const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd: ROOT }).result(300_000);
   context.diagnostic(stdout.trimEnd().split('\n').at(-1) ?? '');

@@ -22,7 +22,7 @@ class Worker {
     this.at = at;
   }
 
-  /** Goes on to the next node where this one has no answer. Undefined: refused, or nobody knows. */
+  /** Returns undefined and switches to the next node if the request fails or its outcome is unknown. */
   private async post(path: string, body: unknown): Promise<unknown> {
     const { port } = this.nodes[this.at % this.nodes.length] as ClusterNode;
     const url = `http://127.0.0.1:${port + 1000}/v1/streams/default/groups/jobs/${path}`;
@@ -45,7 +45,7 @@ class Worker {
 }
 
 test(
-  'who pulls over HTTP gets every event, in the order of its namespace, and none again that is acknowledged',
+  'HTTP pull delivers every event in namespace order and never redelivers an acknowledged one',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     const group = client.group('jobs', { ackTimeoutMs: LEASE_MS });
@@ -57,7 +57,7 @@ test(
     for (let at = 0; at < EVENTS; at += 50) await client.append(events.slice(at, at + 50));
 
     const done = new Set<number>();
-    /** Acknowledged, without an answer to that: they may come again. */
+    /** Jobs whose acknowledgement got no response, and which may be redelivered. */
     const uncertain = new Set<number>();
     const work = async (at: number): Promise<void> => {
       const worker = new Worker(cluster.nodes, at);
@@ -75,7 +75,7 @@ test(
             `event ${job} overtook another`,
           );
         }
-        // Some don't answer at all.
+        // Some deliveries are deliberately left unacknowledged.
         if (jobs.length === 0 || jobs[0] === undefined || (jobs[0] % 20 === 3 && deliveries[0]?.attempt === 1))
           continue;
         for (const job of jobs) uncertain.add(job);

@@ -1,4 +1,4 @@
-/** Random requests that the OpenAPI document allows or nearly allows: each is answered as it says. */
+/** Sends random valid and almost valid requests, and checks each response against the OpenAPI document. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
@@ -15,10 +15,10 @@ import { scaled } from '../../support/scale.js';
 const REQUESTS = scaled(1200, 4000);
 const AT_ONCE = 8;
 const SEED = 1;
-/** An event stream goes on; its begin is enough. */
+/** An SSE response never ends, so only its headers are checked. */
 const STREAM_TYPE = 'text/event-stream';
 
-/** What a reader of the document would write, and what it would not. */
+/** Plausible valid and invalid values, by parameter name. */
 const TEXTS: Readonly<Record<string, readonly string[]>> = {
   stream: ['default', 'default', 'default', 'one', 'nosuch', '..', 'é', 'x'.repeat(300)],
   name: ['one', 'one', 'two', 'nosuch', 'a b', '%', '.'],
@@ -34,7 +34,7 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   specversion: ['1.0', '0.3'],
 };
 const OTHERS = ['', 'x', '/a', 'é\u0000', '\ufeff', '1', 'null', 'a'.repeat(2000)];
-/** Nobody wants to wait for these. */
+/** Parameters that make the node wait. Their values are kept small. */
 const WAITS = new Set(['waitMs', 'timeoutMs']);
 
 function textOf(name: string): fc.Arbitrary<string> {
@@ -42,7 +42,7 @@ function textOf(name: string): fc.Arbitrary<string> {
   return fc.oneof({ arbitrary: likely, weight: 8 }, fc.constantFrom(...OTHERS), fc.string({ maxLength: 40 }));
 }
 
-/** Values that the schema allows. */
+/** Generates values that the schema allows. */
 function allowed(schema: Schema, name: string): fc.Arbitrary<unknown> {
   if (schema.anyOf !== undefined) return fc.oneof(...schema.anyOf.map((each) => allowed(each, name)));
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
@@ -72,7 +72,7 @@ function allowed(schema: Schema, name: string): fc.Arbitrary<unknown> {
   }
 }
 
-/** Mostly what is allowed, else anything. */
+/** Generates mostly valid values, and occasionally arbitrary JSON. */
 const nearly = (schema: Schema, name: string): fc.Arbitrary<unknown> =>
   fc.oneof({ arbitrary: allowed(schema, name), weight: 12 }, fc.jsonValue({ maxDepth: 3 }));
 
@@ -94,7 +94,7 @@ function bodyOf(type: string, schema: Schema): fc.Arbitrary<string> {
   );
 }
 
-/** Header values are Latin-1 without what ends a line. */
+/** Replaces everything but printable ASCII, because header values must be Latin-1 without line breaks. */
 const headerText = (value: unknown): string =>
   (typeof value === 'string' ? value : JSON.stringify(value)).replace(/[^ -~]/g, '?');
 
@@ -126,7 +126,7 @@ function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobod
           .map((each) => [name, typeof each === 'string' ? each : JSON.stringify(each)] as [string, string]),
       );
       const own = Object.entries(drawn.headers).map(([name, value]) => [name, headerText(value)]);
-      // fetch would take a name of dots for a step in the path, and ask another route.
+      // fetch would resolve a name made of dots as a relative path segment and request a different route.
       const place = names.reduce(
         (rest, name, at) =>
           rest.replace(`{${name}}`, encodeURIComponent(drawn.names[at] ?? '').replace(/^\.+$/, '$&x')),
@@ -149,7 +149,7 @@ function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobod
 const ajv = new Ajv2020({ allowUnionTypes: true });
 const validators = new Map<Schema, ValidateFunction>();
 
-/** The document lets answers gain keys later; today it has to name all of them. */
+/** Validates a response strictly. The document allows new keys in future, but must list all current ones. */
 function requireDocumented(schema: Schema, text: string): void {
   const closed = (_: string, part: Schema): unknown =>
     part.properties ? { additionalProperties: false, ...part } : part;
@@ -158,7 +158,7 @@ function requireDocumented(schema: Schema, text: string): void {
   assert.ok(validate(JSON.parse(text)), `${JSON.stringify(validate.errors)}: ${text.slice(0, 1000)}`);
 }
 
-/** Throws where the answer is none that the document tells of. */
+/** Sends a request. Throws if the response does not match the document. */
 async function ask(
   address: string,
   { operation, method, path, headers, body }: HttpRequest,
@@ -187,7 +187,7 @@ async function ask(
 }
 
 test(
-  'each operation that succeeds answers as the document says',
+  "every operation's successful response matches the OpenAPI document",
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const routes = routesOfNobody();
     const left = new Set(routes);
@@ -220,7 +220,7 @@ test(
     await call(named('SetStream'), { maxEvents: 100 });
     const [{ deliveryId }] = JSON.parse(await call(named('pull'), { waitMs: 10_000 })).deliveries;
     await call(named('acknowledge'), { park: [{ deliveryId, reason: 'a test' }] });
-    // Tokens need a cluster key: tokens.test.ts.
+    // Tokens require a cluster key and are covered by tokens.test.ts.
     left.delete(named('CreateToken'));
     for (const route of left) if (route.method === 'GET') await call(route);
     for (const route of left) if (route.method !== 'DELETE') await call(route);
@@ -229,7 +229,7 @@ test(
 );
 
 test(
-  'every answer over HTTP is one that the document tells of, and none is a failure of the node',
+  'random requests get only documented responses and never an internal error',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const node = cluster.node(1);
     await cluster

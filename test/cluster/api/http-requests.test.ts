@@ -1,4 +1,4 @@
-/** A request takes effect as a whole or is refused, and its links and positions stay usable. */
+/** Tests that an HTTP request is applied in full or rejected, and that its links and positions stay usable. */
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { type OutgoingHttpHeaders, request } from 'node:http';
@@ -31,7 +31,7 @@ test('a condition takes effect after hundreds of other headers', async () => {
   assert.match(await send(EVENTS, headers, '{"namespace":"/once"}'), /^412/);
 });
 
-test('a header that would be dropped or altered is refused by name', async () => {
+test('rejects a header that would be dropped or altered, and names it', async () => {
   for (const [name, value, detail] of [
     ['append-condition', '', /is empty/],
     ['append-condition', '{"globs":["/a"],"globs":["/b"]}', /duplicate key/],
@@ -61,7 +61,7 @@ test('a corrupt compressed upload appends nothing, even with atomic=false', asyn
   assert.match(await send(EVENTS, headers, Buffer.concat([whole, whole])), /^201 .*"count":400/);
 });
 
-test('URLs are decoded as UTF-8 or refused', async () => {
+test('URLs are decoded as UTF-8 or rejected', async () => {
   await send(EVENTS, {}, '{"namespace":"/josé"}');
   assert.match(await send('//v1/streams/%64efault/events?glob=/jos%C3%A9'), /^200 .*"\/josé"/);
   assert.match(await send(`${EVENTS}?exclude=/jos%E9`), /^400 .*not percent-encoded UTF-8/);
@@ -69,7 +69,7 @@ test('URLs are decoded as UTF-8 or refused', async () => {
   assert.match(error.message, /400/);
 });
 
-test('links follow the prefix of a proxy, whose host must be an allowed origin', async () => {
+test("links include the proxy's prefix, and the proxy's host must be an allowed origin", async () => {
   await send('/v1/streams', {}, '{"name":"paged"}');
   await send('/v1/streams/paged/events', {}, '[{"namespace":"/a"},{"namespace":"/b"}]');
   for (const path of ['/v1/streams', '/v1/streams/paged/events', '/v1/streams/paged/namespaces']) {

@@ -1,4 +1,4 @@
-/** docs/guides/http.md: the API over HTTP, with nothing but curl. */
+/** Tests the HTTP API with curl, following docs/guides/http.md. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { type Block, blocksOf } from '../../support/docs.js';
 import { Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 
-/** What the commands of the page print, block by block. */
+/** The expected output of each shell block in the guide. */
 const PRINTED: readonly (readonly RegExp[])[] = [
   [/"firstId":"0000000000000000000100001"/],
   [/"lastId":"0000000000000000000300001","count":2/],
@@ -57,7 +57,7 @@ test(
 );
 
 test(
-  'the commands of the page do what it says',
+  'the commands in the HTTP guide print the expected output',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const blocks = blocksOf('guides/http.md', node).filter(({ language }) => language === 'sh');
@@ -65,7 +65,7 @@ test(
     for (const [at, block] of blocks.entries()) {
       const printed = await run(block);
       for (const pattern of PRINTED[at] ?? []) assert.match(printed, pattern, block.text);
-      // Whenever it is sent again, it has the ids of the first time.
+      // A repeated request returns the original ids.
       if (block.text.includes('idempotency-key')) assert.equal(await run(block), printed);
     }
   }),
@@ -82,7 +82,7 @@ test(
 );
 
 test(
-  'large batches and pages do not hold the event loop',
+  'large batches and pages do not block the event loop',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const node = cluster.node(1);
     const post = async (events: readonly unknown[]): Promise<void> => {
@@ -102,7 +102,7 @@ test(
   }),
 );
 
-test('a cluster with a key lets in who may call, as far as its API key goes', async (context) => {
+test('a secured cluster enforces API keys and their permissions over HTTP', async (context) => {
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true, args: ['--cors-origin', 'https://a.example'] });
   context.after(() => cluster.close());
   await cluster.start();
@@ -124,7 +124,7 @@ test('a cluster with a key lets in who may call, as far as its API key goes', as
   assert.equal(await curl('streams/default/events', ...withKey), '403');
   assert.equal(await curl('streams/default/events', ...withKey, ...event('/users/1')), '403');
   assert.equal(await curl('streams/default/events', ...withKey, ...event('/orders/1')), '201');
-  // Whether its page may call is asked without a key.
+  // A CORS preflight request needs no key.
   const asking = ['-X', 'OPTIONS', '-H', 'access-control-request-method: POST', '-H', 'origin: https://a.example'];
   assert.equal(await curl('streams', ...asking), '204');
   for (const path of ['streams', 'keys', 'cluster', 'streams/default', 'streams/default/namespaces'])
@@ -132,7 +132,7 @@ test('a cluster with a key lets in who may call, as far as its API key goes', as
 });
 
 test(
-  'the next page of a stream that was made anew is refused, although the stream has an event of that id',
+  'the next link of a recreated stream is rejected even if the new stream has an event with that id',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const get = async (path: string) => JSON.parse((await cluster.node(1).http(path))?.text ?? '');
     const make = async (): Promise<void> => {

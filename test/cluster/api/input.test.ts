@@ -1,4 +1,4 @@
-/** Ordinary input through the CLI, the client, HTTP and WebSockets, against one real node. */
+/** Tests ordinary input through the CLI, the client, HTTP and WebSockets against one real node. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -38,7 +38,7 @@ function fileWith(name: string, content: Buffer): string {
   return join(cluster.dataDir, name);
 }
 
-test('produce takes fields, files and UTF-16 lines', async () => {
+test('produce accepts event fields, files and UTF-16 lines', async () => {
   const bytes = Buffer.from('fffe00ff0a', 'hex');
   const flags = '--type paid --content-type image/x-raw --metadata a=b=c --json';
   const { stdout, stderr } = await cli(`produce -n /file ${flags} --file ${fileWith('raw', bytes)}`);
@@ -60,7 +60,7 @@ test('unused input is reported, and an idle pipe does not block', async () => {
   assert.match((await cli(`cluster ca --cluster-key ${cluster.newKey('unused').path}`)).stderr, /--host has no effect/);
 });
 
-test('stream create takes schemas and common units, and aliases reach their flags', async () => {
+test('stream create accepts schemas and common units, and flag aliases work', async () => {
   const schema = fileWith('schema.json', utf16('{"type":"object"}\r\n'));
   await cli(`stream create units --max-bytes 10GB --max-age 1h30m --schema /**=${schema}`);
   const units = cluster.client({ stream: 'units' });
@@ -91,7 +91,7 @@ test('JSON data keeps its digits over HTTP, WebSockets and import', async () => 
   assert.deepEqual(await textsIn('/json'), [data, data, data]);
 });
 
-test('HTTP refuses a body that it would read only in part', async () => {
+test('HTTP rejects a body if part of it would be ignored', async () => {
   assert.equal((await post('groups', '{"name":"h","settings":{"order":"ALL"}}')).status, 201);
   assert.equal((await client.group('h').info()).order, 'all');
   assert.match(await (await post('channels', '{"name":"c","filter":{},"filter":{}}')).text(), /duplicate key/);
@@ -99,7 +99,7 @@ test('HTTP refuses a body that it would read only in part', async () => {
   assert.equal((await post('groups/h/parked/replay', '{}')).status, 200);
 });
 
-test('an aggregate starts from an untouched state and covers everything below its namespace', async (context) => {
+test("an aggregate starts from a fresh state and covers its namespace's whole subtree", async (context) => {
   const warnings = captureWarnings(context);
   const namespaces = ['/cart', '/cart/a', '/cart/.b', '/cart/.b/.c/d'];
   await client.append([...namespaces, '/carts'].map((namespace) => ({ namespace })));

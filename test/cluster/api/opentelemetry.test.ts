@@ -191,7 +191,7 @@ test(
 );
 
 test(
-  'context that does not fit is omitted',
+  'trace context is omitted if it would exceed a size limit',
   withClient(async (client) => {
     provider().register();
     const leaving = (bytes: number) => ({ namespace: '/a', type: 'x'.repeat(LIMITS.attributeBytes - bytes) });

@@ -76,7 +76,7 @@ after(async () => {
   await cluster.close();
 });
 
-test('large batches pass, and next links stay under the prefix', async () => {
+test('large batches pass through the proxy, and next links stay under the prefix', async () => {
   await append(...['/pages/1', '/pages/2'].map((namespace) => ({ namespace, data: 'x'.repeat(900_000) })));
   const { next } = await call(`/flotilla${EVENTS}?glob=/pages/*&limit=1`);
   assert.equal((await call(next)).events[0].namespace, '/pages/2');

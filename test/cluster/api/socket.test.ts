@@ -10,13 +10,13 @@ const EVENTS = 300;
 type Follow = (onEvent: (event: { readonly data: string }) => void) => void;
 
 test(
-  'the program of the page hears every event once, in order, though the node is killed',
+  "the WebSocket guide's example receives every event once and in order, even if the node is killed",
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const program = blocksOf('guides/websockets.md', node).find(({ language }) => language === 'js');
     let isOver = false;
     const sockets = new Set<WebSocket>();
-    /** As browsers have it; they tell of no error that ends in a closed connection, either. */
+    /** Behaves like a browser's WebSocket, which does not throw on an unhandled connection error. */
     class Socket extends WebSocket {
       constructor(url: string) {
         super(url);

@@ -55,7 +55,7 @@ describe('a permission that names consumer groups', () => {
     assert.deepEqual([receipt?.count, receipt?.replicas], [1, 1]);
   });
 
-  it('covers the calls on its groups and nothing else', async () => {
+  it('allows calls on its consumer groups and denies all others', async () => {
     const { client } = await keyWith({ actions: ['consumer', 'manage'], groups: ['own', 'billing'] });
     for (const call of ['create', 'info', 'pause', 'resume', 'delete'] as const) {
       await client.group('own')[call]();
@@ -100,9 +100,9 @@ describe('a permission that names consumer groups', () => {
     }
   });
 
-  it('refuses a join of another group', async () => {
+  it('does not allow joining another consumer group', async () => {
     const { client } = await keyWith({ actions: ['consume'], groups: ['billing'] });
-    // Skips the creation, which would be refused first.
+    // Skips creating the group, which would be denied before the join.
     const group = Object.assign(client.group('other'), { create: async () => undefined });
     await assert.rejects(group.deliveries().next(), { ...DENIED, message: /outside its consumer groups \(billing\)/ });
   });
@@ -116,7 +116,7 @@ describe('a permission that names consumer groups', () => {
     assert.deepEqual(namesOf(await derived.groups()), ['billing']);
   });
 
-  it('is refused if the names are invalid or would have no effect', async () => {
+  it('is rejected if the group names are invalid or would have no effect', async () => {
     const grants: Grant[] = [
       { actions: ['admin'], groups: ['a'] },
       { actions: ['append'], groups: ['a'] },

@@ -1,4 +1,4 @@
-/** A caller that may see only /a/** can't tell two streams apart that differ only in other namespaces. */
+/** A caller limited to /a/** must not be able to distinguish two streams that differ only in other namespaces. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { EventInput, FlotillaClient } from '../../../src/client/index.js';
@@ -7,13 +7,13 @@ import { getOverTls } from '../../support/processes/secure-cluster.js';
 
 const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespaces: ['/a/**'] } as const;
 
-/** What stands in the gaps of each stream. */
+/** The event in each stream that the caller must not see. */
 const HIDDEN: Readonly<Record<string, EventInput>> = {
   rich: { namespace: '/secret/1', type: 'placed', parentId: '1.1', data: { total: 99 } },
   poor: { namespace: '/x' },
 };
 
-/** Paths below that of a stream, with a body where it is a POST. */
+/** Paths relative to the stream's URL. An entry with a body is a POST. */
 const CALLS: readonly (readonly [path: string, body?: object, condition?: object])[] = [
   ...['', 'glob=/secret/**', 'glob=/SECRET/*&ignoreCase=true', 'glob=/$parked/**', 'type=placed', 'last=2', 'limit=1']
     .concat('where=data.total=99', 'backwards=true', 'startAfter=2.1', 'endBefore=2.1', 'channel=all')
@@ -31,7 +31,7 @@ const CALLS: readonly (readonly [path: string, body?: object, condition?: object
   ...['/secret/1', '/**/*', '/a/*'].map((glob) => ['/events', { namespace: '/a/9' }, { globs: [glob] }] as const),
 ];
 
-/** Parks so many events of a group, and returns their namespaces. */
+/** Parks `count` events of a consumer group and returns their namespaces. */
 async function park(client: FlotillaClient, group: string, count: number): Promise<string[]> {
   const names: string[] = [];
   for await (const delivery of client.group(group).deliveries({ prefetch: 0 })) {
@@ -42,7 +42,7 @@ async function park(client: FlotillaClient, group: string, count: number): Promi
 }
 
 test(
-  'a caller that may see some namespaces',
+  'a caller that is limited to some namespaces',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const { secret: apiKey } = await cluster.client({ ca, identity }).access.createKey('limited', [LIMITED]);
@@ -61,7 +61,7 @@ test(
     const limited = cluster.client({ ca, apiKey, stream: 'rich' });
     await admin.group('wide').create();
 
-    await context.test('gets the same answers, whatever the other events and groups are', async () => {
+    await context.test('gets the same responses regardless of hidden events and groups', async () => {
       for (const [path, body, condition] of CALLS) {
         const headers = {
           authorization: `Bearer ${apiKey}`,
@@ -88,20 +88,20 @@ test(
       }
     });
 
-    await context.test('makes groups of its namespaces, and joins no others', async () => {
+    await context.test('can create consumer groups in its namespaces, but cannot join others', async () => {
       assert.deepEqual(await park(limited, 'mine', 3), ['/a/1', '/a/3', '/a/4']);
       assert.deepEqual(
         (await limited.groups()).map(({ name }) => name),
         ['mine', 'own'],
       );
       await assert.rejects(park(limited, 'wide', 1), { code: 'ALREADY_EXISTS' });
-      // A client of another maker need not ask for the group to be made first.
+      // A third-party client might join without creating the group first.
       const wide = limited.group('wide');
       context.mock.method(wide, 'create', () => undefined);
       await assert.rejects(wide.deliveries().next(), { code: 'NOT_FOUND' });
     });
 
-    await context.test('gets nothing that a group parked while it had a wider filter', async () => {
+    await context.test('cannot see hidden events that a group parked under a wider filter', async () => {
       await park(admin, 'wide', 5);
       await admin.group('wide').set({ glob: '/a/**' });
       const parked: string[] = [];
@@ -111,7 +111,7 @@ test(
       await assert.rejects(park(limited, 'wide', 1), { code: 'PERMISSION_DENIED' });
     });
 
-    await context.test('manages the groups of its namespaces, and neither widens them nor touches others', async () => {
+    await context.test('can manage the groups in its namespaces, but cannot widen them or change others', async () => {
       const { secret } = await admin.access.createKey('manager', [{ actions: ['manage'], namespaces: ['/a/**'] }]);
       const manager = cluster.client({ ca, apiKey: secret, stream: 'rich' });
       await admin.group('hidden').create();

@@ -6,7 +6,7 @@ import { readThrough } from '../../support/processes/cluster-node.js';
 import { getOverTls, type TestKey } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
 
-test('the key of a cluster is changed while programs write to it', async (context) => {
+test('the cluster key can be rotated while producers are writing', async (context) => {
   const cluster = await Cluster.plan({ isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
@@ -50,7 +50,7 @@ async function statusWith(cluster: Cluster, actor: number, credential: string): 
 }
 
 test(
-  'an API key is rotated while programs write with it; the old secret ends with its tokens and tails',
+  'an API key can be rotated under load, and the old secret expires along with its tokens and tails',
   withReadyCluster({ isSecure: true }, async (cluster) => {
     const { ca, identity, path } = cluster.key;
     const { access } = cluster.client({ ca, identity });
@@ -67,7 +67,7 @@ test(
     const { token } = await client.access.createToken();
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(20);
-    // As if its answer were lost.
+    // Simulates a rotation whose response was lost.
     await access.rotateKey('shop');
     const rotation = await cluster.command(cluster.node(2), ['key', 'rotate', 'shop', '--cluster-key', path]);
     const second = rotation.stdout.trim();
@@ -92,7 +92,7 @@ test(
 );
 
 test(
-  'a node that was away while a key was made does not call that key wrong',
+  'a node that missed the creation of an API key returns 503 instead of 401 until it catches up',
   withReadyCluster({ isSecure: true }, async (cluster) => {
     const { ca, identity } = cluster.key;
     const away = cluster.node(3);

@@ -1,4 +1,4 @@
-/** What holders of API keys try that may do a part of everything. */
+/** Tests what the holder of a restricted API key can and cannot do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Action, FlotillaError, type Permission } from '../../../src/base/index.js';
@@ -7,7 +7,7 @@ import { failureToProto, proto } from '../../../src/wire/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 
-test('an API key for a part of everything', async (context) => {
+test('a restricted API key', async (context) => {
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
@@ -24,7 +24,7 @@ test('an API key for a part of everything', async (context) => {
     namespaces: [],
   });
 
-  await context.test('does not learn by producing which other streams there are', async () => {
+  await context.test('cannot discover other streams by producing to them', async () => {
     const apiKey = await keyWith('prober', on('default', 'append'));
     for (const stream of ['jobs', 'none'])
       await assert.rejects(cluster.client({ ca, apiKey, stream }).produce({ namespace: '/a' }), {
@@ -49,7 +49,7 @@ test('an API key for a part of everything', async (context) => {
     assert.match((await run('key create two --allow read --stream a --stream b')).stderr, /repeat --on/);
   });
 
-  await context.test('reads and lists the one namespace that it is limited to', async () => {
+  await context.test('reads and lists only the namespace that it is limited to', async () => {
     await admin.append([{ namespace: '/orders/1' }, { namespace: '/orders/10' }]);
     const apiKey = await keyWith('one-order', { ...on('default', 'read'), namespaces: ['/orders/1'] });
     const client = cluster.client({ ca, apiKey });
@@ -59,7 +59,7 @@ test('an API key for a part of everything', async (context) => {
     assert.deepEqual(seen, ['/orders/1', '/orders/1']);
   });
 
-  await context.test('has its rate limit for events that are not stored, too', async () => {
+  await context.test('is also rate limited for non-durable events', async () => {
     const { secret } = await admin.access.createKey('slow', [on('default', 'append')], { rateLimits: ['append=1/h'] });
     const client = cluster.client({ ca, apiKey: secret });
     await client.publish([{ namespace: '/a' }]);
@@ -67,7 +67,7 @@ test('an API key for a part of everything', async (context) => {
   });
 
   await context.test(
-    'answers events of a group only where it may append, also without the name of a stream',
+    "needs append on the group's stream to respond, even if the request omits the stream name",
     async () => {
       await jobs.produce({ namespace: '/job' });
       await jobs.group('workers').create();

@@ -10,7 +10,7 @@ import { until } from '../../support/until.js';
 const CLIENT_BUNDLE = fileURLToPath(new URL('../../../dist/client.cjs', import.meta.url));
 
 test(
-  'reads that share a stream are treated as separate calls',
+  'reads that share a gRPC stream are treated as separate calls',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const admin = cluster.client({ ca, identity });
@@ -20,7 +20,7 @@ test(
       return { ca, apiKey: (await admin.access.createKey(name, permissions, { rateLimits })).secret };
     };
 
-    await context.test('each call is authorized, and a refusal is logged', async () => {
+    await context.test('each call is authorized, and denials are logged', async () => {
       const scoped = cluster.client(await keyWith('scoped', { namespaces: ['/public'] }));
       assert.equal((await scoped.get(firstId)).namespace, '/public');
       await assert.rejects(scoped.get(lastId), { code: 'NOT_FOUND' });
@@ -44,7 +44,7 @@ test(
       assert.deepEqual(outcomes, ['OK', 'OK', 'OK', 'TOO_MANY_REQUESTS']);
     });
 
-    await context.test('revoking a key ends its tails and its busy streams', async () => {
+    await context.test('revoking a key ends its tails and its active gRPC streams', async () => {
       const client = cluster.client(await keyWith('revoked'));
       const tail = client.tail({ glob: '/public' });
       await tail.next();

@@ -1,4 +1,4 @@
-/** An outsider's forged messages between nodes. OUTSIDER_ROUNDS=10000 for more than the tests have time for. */
+/** Tests forged peer messages from a non-member. Set OUTSIDER_ROUNDS=10000 for a longer run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +12,10 @@ import { channelWith } from '../../support/processes/secure-cluster.js';
 
 const ROUNDS = Number(process.env['OUTSIDER_ROUNDS'] ?? 200);
 
-/** Where the cluster has a key: one with that key, one without TLS, one without a key, one with another cluster's. */
+/**
+ * Returns one outsider, or four for a secured cluster: with its key, without TLS, without a key, and with another
+ * cluster's key.
+ */
 async function outsidersOf(cluster: Cluster): Promise<Outsider[]> {
   const { keys } = cluster.node(1);
   const first = await Outsider.meet(
@@ -28,7 +31,7 @@ async function outsidersOf(cluster: Cluster): Promise<Outsider[]> {
 
 for (const isSecure of [false, true])
   test(
-    `whatever an outsider says to nodes ${isSecure ? 'with' : 'without'} a key, ${ROUNDS} times, nothing changes`,
+    `${ROUNDS} forged peer messages do not affect a cluster ${isSecure ? 'with' : 'without'} a key`,
     withReadyCluster({ isSecure }, async (cluster, context) => {
       const client = cluster.client(isSecure ? { ca: cluster.key.ca, identity: cluster.key.identity } : {});
       const producers = new RecordedProducers(async (event) => sleep(20, await client.produce(event)), { workers: 4 });

@@ -12,7 +12,7 @@ import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
 
-test('clients are shown the certificate of the operator, nodes that of the cluster', async (context) => {
+test("clients get the operator's certificate, and peers get the cluster's", async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-certificate-'));
   const [certificateFile, keyFile] = [join(folder, 'own.pem'), join(folder, 'own.key')];
   const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);
@@ -28,7 +28,7 @@ test('clients are shown the certificate of the operator, nodes that of the clust
     await cluster.close();
     rmSync(folder, { recursive: true });
   });
-  // It forms: nodes know each other.
+  // The cluster forms only if the nodes trust each other.
   await cluster.start();
   const node = cluster.node(1);
   const client = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, hosts: node.address });
@@ -46,7 +46,7 @@ test('clients are shown the certificate of the operator, nodes that of the clust
   };
   const before = await serialNumberForNodes();
 
-  /** Who each port says that it is to callers that know the operator's authority; throws where it does not vouch. */
+  /** Returns the common name that each port presents to clients. Throws if the operator's CA did not sign it. */
   const shown = async (): Promise<string[]> =>
     await Promise.all(
       ['localhost', ''].flatMap((servername) =>

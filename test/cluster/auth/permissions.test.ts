@@ -11,7 +11,10 @@ import { RawCaller } from '../../support/clients/raw-call.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
-/** What each call takes: a new one needs a line here. `nodes`: no API key is enough. `any`: every one is. */
+/**
+ * The permission that each call requires. Every new call needs an entry. `nodes`: no API key is sufficient. `any`:
+ * every API key is.
+ */
 const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or manage'>> = {
   'AccessService/ChangePassword': 'any',
   'AccessService/CreateApiKey': 'admin',
@@ -62,7 +65,7 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'GroupService/ResetGroup': 'manage',
   'GroupService/ResumeGroup': 'manage',
   'GroupService/SetGroup': 'manage',
-  // The calls that it carries are authorized one by one: see multiplexed-reads.test.ts.
+  // The multiplexed calls are authorized individually. See multiplexed-reads.test.ts.
   'MultiplexService/Multiplex': 'any',
   'MultiplexService/MultiplexProduce': 'any',
   'NamespaceService/ListNamespaces': 'read',
@@ -98,12 +101,12 @@ const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or mana
   'WebhookService/TestWebhook': 'manage',
 };
 
-/** What others than we have made. */
+/** The standard gRPC services. */
 const STANDARD = ['/grpc.health.v1.Health/Check', '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo'];
 
-/** Those that are about no stream, or say only later about which, let in who may do it in any … */
+/** Calls that have no stream, or name it only later. A permission on any stream is sufficient. */
 const ANYWHERE = new Set(['EventService/Produce', 'StreamService/ListStreams']);
-/** … and these give a caller what is among its namespaces. */
+/** Calls that accept a namespace-limited caller and restrict it to its namespaces. */
 const NARROWED = new Set([
   ...Object.keys(NEEDED).filter((method) => method.startsWith('ProjectionService/')),
   'AggregateService/SaveSnapshot',
@@ -131,19 +134,19 @@ const NARROWED = new Set([
 ]);
 
 const NOTHING = new Uint8Array(0);
-/** Without settings, and without a group to join, these calls have no meaning, whoever makes them. */
+/** Minimal requests for the calls that reject an empty message regardless of the caller. */
 const REQUESTS: Readonly<Record<string, Uint8Array>> = {
   'StreamService/SetStream': Uint8Array.from([0x12, 0]),
   'GroupService/Consume': Uint8Array.from([0x0a, 3, 0x12, 1, 0x67]),
 };
 
-/** What the metrics ask for is what the status does. */
+/** /metrics requires the same permission as GetStatus. */
 const HTTP_OPERATIONS: readonly HttpOperation[] = [
   ...httpOperations(),
   { call: 'ClusterService/GetStatus', method: 'GET', path: '/metrics', headers: {}, body: undefined },
 ];
 
-test('every call lets in who may make it, and nobody else', async (context) => {
+test('every call is allowed only to callers with the required permission', async (context) => {
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
@@ -153,7 +156,7 @@ test('every call lets in who may make it, and nobody else', async (context) => {
   const methods = [...descriptors.keys()].map((path) => path.replace('/flotilla.v1.', '')).sort();
   assert.deepEqual(methods, Object.keys(NEEDED).sort());
 
-  /** Over HTTP a call is refused as over gRPC to who has this key. */
+  /** Checks that HTTP denies this key the same calls as gRPC does. */
   const checkHttp = async (apiKey: string | undefined, refusals: Readonly<Record<string, string>>): Promise<void> => {
     const credential = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
     const url = `https://127.0.0.1:${cluster.node(1).port + 1000}`;
@@ -163,7 +166,7 @@ test('every call lets in who may make it, and nobody else', async (context) => {
       assert.equal(code, refusals[call], `${method} ${path}: ${text}`);
     }
   };
-  /** The codes with which each call is refused to who has this key; none: it is not refused for who calls. */
+  /** Returns the auth error code of each call that is denied to this key. */
   const refusalsTo = async (apiKey: string | undefined): Promise<Record<string, string>> => {
     const caller = new RawCaller(cluster.node(1), channelSecurity({ authorities: [ca], apiKey }));
     const refusals: Record<string, string> = {};
@@ -188,7 +191,7 @@ test('every call lets in who may make it, and nobody else', async (context) => {
     (await cluster.client({ ca, apiKey }).access.createToken(asked)).token;
 
   await context.test(
-    'without a credential, and with one that was revoked, forged or cut short, or has expired',
+    'denies every call if the credential is missing, revoked, forged, truncated or expired',
     async () => {
       const secret = await keyWith('gone', {});
       const revoked = await tokenOf(secret, {});
@@ -226,7 +229,7 @@ test('every call lets in who may make it, and nobody else', async (context) => {
     consumer: ['read', 'consume'],
   };
   for (const action of ACTIONS_AND_ROLES)
-    await context.test(`with ${action}, by an API key and by a token`, async () => {
+    await context.test(`${action} allows only its own calls, by API key and by token`, async () => {
       const denied = deniedWhere(
         (needed) => needed !== 'any' && !(roles[action] ?? [action]).some((each) => needed.includes(each)),
       );
@@ -235,12 +238,12 @@ test('every call lets in who may make it, and nobody else', async (context) => {
       assert.deepEqual(await refusalsTo(await tokenOf(everything, { permissions: narrowed })), denied);
     });
 
-  await context.test('with everything, in another stream', async () => {
+  await context.test('permissions for another stream do not apply', async () => {
     const denied = deniedWhere((needed, method) => needed !== 'any' && !ANYWHERE.has(method));
     assert.deepEqual(await refusalsTo(await keyWith('other-stream', { streams: ['other'] })), denied);
   });
 
-  await context.test('with everything, for some namespaces', async () => {
+  await context.test('permissions for some namespaces allow only namespace-aware calls', async () => {
     const denied = deniedWhere((needed, method) => needed !== 'any' && !ANYWHERE.has(method) && !NARROWED.has(method));
     assert.deepEqual(await refusalsTo(await keyWith('some', { namespaces: ['/a/**'] })), denied);
   });

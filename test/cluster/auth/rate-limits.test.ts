@@ -12,7 +12,7 @@ const events = (count: number): { readonly namespace: string }[] =>
 
 const EVENTS = '/v1/streams/default/events';
 
-test('rate limits of a node and of API keys', async (context) => {
+test('node and API key rate limits', async (context) => {
   const limits = ['append=20/s,200/h:global', 'read=3/h', 'admin=12/h'];
   const args = limits.flatMap((limit) => ['--rate-limit', limit]);
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true, args });
@@ -25,7 +25,7 @@ test('rate limits of a node and of API keys', async (context) => {
     (await access.createKey(name, [EVERYTHING], { rateLimits })).secret;
   const reader = await keyWith('ann');
   const ann = client({ apiKey: reader });
-  /** What a program over HTTP is told. */
+  /** Sends an HTTP request and returns the status, the Retry-After header and the body. */
   const call = (
     apiKey: string,
     method: string,
@@ -48,13 +48,13 @@ test('rate limits of a node and of API keys', async (context) => {
       sent.on('error', reject).end(body);
     });
 
-  await context.test('a producer over its limit waits by itself, and loses nothing', async () => {
+  await context.test('a producer over its limit backs off automatically and loses nothing', async () => {
     const beginMs = performance.now();
     const calls = [ann.append(events(20))];
     await calls[0];
     for (const count of [15, 10, 5]) {
       calls.push(ann.append(events(count)));
-      // Each goes in a batch of its own.
+      // Sends each append in a separate batch.
       await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
     }
     const ids = (await Promise.all(calls)).flatMap((receipt) => receipt.ids());
@@ -64,7 +64,7 @@ test('rate limits of a node and of API keys', async (context) => {
   });
 
   await context.test(
-    'over gRPC a caller is told which limit, and fails at once where it can not wait so long',
+    'a gRPC error names the limit, and the call fails immediately if the wait exceeds its timeout',
     async () => {
       for (let read = 0; read < 3; read++) await ann.get('1.1').catch(() => undefined);
       await assert.rejects(ann.get('1.1'), ({ code, message, retryAfterMs }) => {
@@ -82,7 +82,7 @@ test('rate limits of a node and of API keys', async (context) => {
   );
 
   await context.test(
-    'an API key may have limits of its own, also over HTTP, and all callers together have theirs',
+    'an API key can have its own limits, also over HTTP, and global limits cover all callers',
     async () => {
       const shop = await keyWith('shop', 'append=2/m', 'read=600/m');
       assert.deepEqual(
@@ -110,8 +110,8 @@ test('rate limits of a node and of API keys', async (context) => {
     },
   );
 
-  await context.test('a call that asks twice whether it may counts once', async () => {
-    // Three keys and one list so far.
+  await context.test('a call that is authorized twice counts once', async () => {
+    // Four admin calls so far: three key creations and one list.
     for (let left = 12 - 4; left > 0; left--) await assert.rejects(access.revokeKey('nobody'), { code: 'NOT_FOUND' });
     await assert.rejects(access.keys(), { code: 'TOO_MANY_REQUESTS', message: /the cluster key .* admin=12\/h/ });
     await assert.rejects(access.createKey('x', [EVERYTHING], { rateLimits: ['append=1/s:global'] }), {
@@ -119,7 +119,7 @@ test('rate limits of a node and of API keys', async (context) => {
     });
   });
 
-  await context.test('refusals are counted by what was wanted', async () => {
+  await context.test('the metrics count rate-limited calls by action', async () => {
     const { text } = await call(reader, 'GET', '/metrics');
     assert.match(text, /flotilla_rate_limited_total\{action="read"\} 1\n/);
   });

@@ -23,14 +23,14 @@ const permission = (actions: readonly Action[], rest: Partial<Permission> = {}):
   ...rest,
 });
 
-/** Everything of a stream that it gives this client. */
+/** Returns the namespace of each event that this client can read. */
 async function namespacesRead(client: FlotillaClient, options: ReadOptions = {}): Promise<string[]> {
   const names: string[] = [];
   for await (const { namespace } of client.read(options)) names.push(namespace);
   return names;
 }
 
-test('a cluster with a key', async (context) => {
+test('a secured cluster', async (context) => {
   const cluster = await securedCluster(context);
   const { ca, identity } = cluster.key;
   const client = (options: ClientOptions): FlotillaClient => cluster.client({ ca, timeoutMs: 10_000, ...options });
@@ -41,7 +41,7 @@ test('a cluster with a key', async (context) => {
   ]);
   const secretOf = async (name: string, given: Permission): Promise<string> => {
     const { secret } = await admin.access.createKey(name, [given]);
-    // Each node hears of it by itself.
+    // Each node learns of the key independently.
     for (const node of cluster.nodes)
       await until(`node ${node.actor} knows the key`, async () => {
         const security = channelSecurity({ authorities: [ca], apiKey: secret });
@@ -53,7 +53,7 @@ test('a cluster with a key', async (context) => {
     return secret;
   };
 
-  await context.test('lets in nobody without a key, and nobody unencrypted', async () => {
+  await context.test('rejects clients without valid credentials or without TLS', async () => {
     await assert.rejects(client({}).produce({ namespace: '/x', data: '' }), { code: 'UNAUTHENTICATED' });
     await assert.rejects(client({ apiKey: 'flotilla-api-key-x' }).get('1.1'), { code: 'UNAUTHENTICATED' });
     for (const [options, message] of [
@@ -66,7 +66,7 @@ test('a cluster with a key', async (context) => {
       });
   });
 
-  await context.test('takes no word between nodes from who is none', async () => {
+  await context.test('rejects peer calls from callers that are not nodes', async () => {
     const foreign = cluster.newKey('foreign.key');
     const { secret: apiKey } = await admin.access.createKey('root', [permission(ACTIONS)]);
     const callers = [{}, { identity: foreign.identity }, { apiKey }];
@@ -82,7 +82,7 @@ test('a cluster with a key', async (context) => {
     await admin.access.revokeKey('root');
   });
 
-  await context.test('lets a producer append where it may, and nothing else', async () => {
+  await context.test('lets a producer append only to its permitted namespaces', async () => {
     const apiKey = await secretOf('shop', permission(['append'], { namespaces: ['/orders/**'] }));
     const shop = client({ apiKey });
     await shop.produce({ namespace: '/orders/2', data: 'two' });
@@ -94,7 +94,7 @@ test('a cluster with a key', async (context) => {
     await assert.rejects(shop.access.createKey('other', [permission(['admin'])]), { code: 'PERMISSION_DENIED' });
   });
 
-  await context.test('shows a reader what it may see, as if there were nothing else', async () => {
+  await context.test('shows a reader only its permitted namespaces', async () => {
     const apiKey = await secretOf('billing', permission(['read'], { namespaces: ['/orders/**'] }));
     const billing = client({ apiKey });
     assert.deepEqual(await namespacesRead(billing), ['/orders/1', '/orders/2']);
@@ -105,7 +105,7 @@ test('a cluster with a key', async (context) => {
     await assert.rejects(billing.get(id), { code: 'NOT_FOUND' });
   });
 
-  await context.test('lets nobody in any more with a key that was revoked', async () => {
+  await context.test('rejects a revoked key and ends its open calls', async () => {
     const apiKey = await secretOf('gone', permission(['append', 'read', 'consume']));
     const gone = client({ apiKey });
     await gone.produce({ namespace: '/x', data: '' });
@@ -122,7 +122,7 @@ test('a cluster with a key', async (context) => {
     await assert.rejects(gone.produce({ namespace: '/x', data: '' }), { code: 'UNAUTHENTICATED' });
   });
 
-  await context.test('has its keys made and revoked from the command line', async () => {
+  await context.test('lets the CLI create and revoke API keys', async () => {
     const [node] = cluster.nodes;
     assert.ok(node !== undefined);
     const holder = ['--cluster-key', cluster.key.path];
@@ -146,7 +146,7 @@ test('a cluster with a key', async (context) => {
     assert.equal((await cluster.command(node, ['key', 'revoke', 'cli', ...holder])).code, 0);
   });
 
-  await context.test('tells its health to everybody, and its metrics to who may see them', async () => {
+  await context.test('serves health checks without credentials, but metrics only with permission', async () => {
     const url = `https://127.0.0.1:${cluster.node(1).port + 1000}`;
     assert.equal((await getOverTls(`${url}/readyz`, [ca])).status, 200);
     assert.equal((await getOverTls(`${url}/metrics`, [ca])).status, 401);

@@ -1,4 +1,4 @@
-/** A cluster with a key, as other people's tools and those who listen on the network meet it. */
+/** Tests a secured cluster against third-party tools and network eavesdroppers. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -19,12 +19,12 @@ async function shakeHands(options: ConnectionOptions): Promise<void> {
 }
 
 test(
-  'the ports of a node with a key',
+  'the ports of a secured node',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const node = cluster.node(1);
     const { ca, identity } = cluster.key;
 
-    await context.test('speak TLS 1.2 and 1.3, with authenticated encryption only', async () => {
+    await context.test('accept only TLS 1.2 and 1.3 with authenticated encryption', async () => {
       for (const port of [node.port, node.port + 1000])
         for (const servername of [NODE_NAME, 'localhost']) {
           const to = { port, servername, ca };
@@ -37,7 +37,7 @@ test(
         }
     });
 
-    await context.test('take nothing of a session that was recorded and is played again', async () => {
+    await context.test('ignore a replay of a recorded session', async () => {
       const recorded: Buffer[] = [];
       const tap = createServer((socket) => {
         const onward = dial(node.port, '127.0.0.1').on('error', () => socket.destroy());
@@ -57,7 +57,7 @@ test(
       assert.equal((await node.dump(proto.Consistency.CONFIRMED)).length, 1);
     });
 
-    await context.test('let buf curl append and read with an API key, and with nothing else', async () => {
+    await context.test('let buf curl append and read only with a valid API key', async () => {
       const file = join(cluster.dataDir, '..', 'ca.pem');
       writeFileSync(file, ca);
       const permission = { actions: ['append', 'read'], streams: [], namespaces: [] } as const;

@@ -6,7 +6,7 @@ import { until } from '../../support/until.js';
 
 type Connect = (options: ClientOptions) => FlotillaClient;
 
-/** Tokens end on a whole second, so they last between two and three seconds. */
+/** Expiry is rounded down to a whole second, so these tokens last between two and three seconds. */
 const LIFETIME_MS = 3000;
 const ALL: Grant[] = [{ actions: ['append', 'read', 'consume'] }];
 

@@ -41,7 +41,7 @@ test('users and tokens', async (context) => {
       });
   };
 
-  await context.test('a user logs in at any node, and may do what it may, with every door', async () => {
+  await context.test("a user's token works on every node and API, within the user's permissions", async () => {
     await access.createUser('ann', PASSWORD, [permission(['read', 'consume'], ['/orders/**'])]);
     await assert.rejects(access.createUser('Ann', PASSWORD, [permission(['read'])]), { code: 'ALREADY_EXISTS' });
     const { token, expiresMs } = await client().access.createToken({ user: 'ann', password: PASSWORD });
@@ -58,7 +58,7 @@ test('users and tokens', async (context) => {
     assert.deepEqual(Object.keys(ann ?? {}), ['name', 'permissions', 'rateLimits', 'createdMs']);
   });
 
-  await context.test('a token may be narrowed, and never allows more or lasts longer than what made it', async () => {
+  await context.test("a token can be narrowed, but never exceeds its issuer's permissions or lifetime", async () => {
     const { secret: apiKey } = await access.createKey('shop', [permission(['read', 'append'], ['/orders/**'])]);
     const shop = client({ apiKey }).access;
     const narrow = await shop.createToken({ permissions: [permission(['read'], ['/orders/1'])], lifetimeMs: 60_000 });
@@ -81,7 +81,7 @@ test('users and tokens', async (context) => {
     await assert.rejects(namespacesRead(narrow.token), { code: 'UNAUTHENTICATED' }, 'the new key has its name only');
   });
 
-  await context.test('a token ends with its time, and what lasts with it', async () => {
+  await context.test('an open call ends when its token expires', async () => {
     const { token } = await client().access.createToken({ user: 'ann', password: PASSWORD, lifetimeMs: 3_000 });
     const tail = (async () => {
       for await (const _ of client({ token }).tail());
@@ -89,7 +89,7 @@ test('users and tokens', async (context) => {
     await assert.rejects(tail, { code: 'UNAUTHENTICATED', message: /expired/ });
   });
 
-  await context.test('another password ends the tokens of a user, and so does its end', async () => {
+  await context.test("changing the password or deleting the user revokes the user's tokens", async () => {
     const url = `https://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/events`;
     const logIn = async (password: string): Promise<string> =>
       (await client().access.createToken({ user: 'ann', password })).token;
@@ -110,7 +110,7 @@ test('users and tokens', async (context) => {
     assert.deepEqual(await access.users(), []);
   });
 
-  await context.test('users change their own password by the one that they have, and no other', async () => {
+  await context.test('users can change their own password only with the current one', async () => {
     await access.createUser('eve', PASSWORD, [permission(['read'])]);
     const other = 'another password';
     const { token } = await client().access.createToken({ user: 'eve', password: PASSWORD });
@@ -133,7 +133,7 @@ test('users and tokens', async (context) => {
     assert.equal((await getOverTls(url, [ca], headers, undefined, post)).status, 401);
   });
 
-  await context.test('all of it is there on the command line', async () => {
+  await context.test('the CLI manages users, passwords and tokens', async () => {
     const node = cluster.node(2);
     const file = `${cluster.dataDir}/ca.pem`;
     writeFileSync(file, ca);

@@ -22,7 +22,7 @@ async function load(commit: string): Promise<Release> {
   return { ...(await importBuilt<typeof currentStorage>(root, 'src/storage/index.js')), MACHINES };
 }
 
-/** A data directory that different releases use in turn. */
+/** A data directory that different releases use alternately. */
 class SharedDirectory {
   private readonly context: TestContext;
   private readonly chains = [new RecordChain(), new RecordChain(), new RecordChain()];
@@ -33,7 +33,9 @@ class SharedDirectory {
     this.dataDir = dataDir;
   }
 
-  /** Continues with the files that a kill leaves during startup, or after an append through the journal. */
+  /**
+   * Runs a release, then continues from the files that a kill would leave during startup or after a journaled append.
+   */
   async run(release: Release, { isKilledInStartup = false } = {}): Promise<void> {
     const directory = await release.openNodeDirectory({ dataDir: this.dataDir, actor: actorId(1), hasPeers: false });
     try {
@@ -74,7 +76,7 @@ class SharedDirectory {
 }
 
 for (const commit of ['9d5ed7a', 'ad8c9e0']) {
-  test(`${commit} and this release take turns on a directory without a false alarm`, async (t) => {
+  test(`${commit} and this release can alternate on a directory without a false DATA_LOSS`, async (t) => {
     const released = await load(commit);
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     for (const release of [released, CURRENT, CURRENT, released, released, CURRENT]) await shared.run(release);
@@ -87,7 +89,7 @@ for (const commit of ['9d5ed7a', 'ad8c9e0']) {
     await shared.run(CURRENT);
   });
 
-  test(`files of ${commit} are outdated after the first start of this release`, async (t) => {
+  test(`files left by ${commit} are detected as outdated once this release has started`, async (t) => {
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     await shared.run(await load(commit));
     const old = await copyOf(t, shared.dataDir);
@@ -99,7 +101,7 @@ for (const commit of ['9d5ed7a', 'ad8c9e0']) {
         await rm(join(shared.dataDir, path), { recursive: true });
         await cp(join(old, path), join(shared.dataDir, path), { recursive: true });
       }
-      // A refused start must not make the file pass the next time.
+      // A failed start must not cause the file to be accepted the next time.
       for (let attempt = 0; attempt < 6; attempt++)
         await assert.rejects(shared.run(CURRENT), { code: 'DATA_LOSS', message: /outdated copy/ }, `${names}`);
     }

@@ -9,7 +9,7 @@ import { useVersion4 } from './version-4-calls.js';
 export interface Roles {
   /** Receives the client's calls. */
   readonly caller: ClusterNode;
-  /** Is made the leader of everything. */
+  /** Becomes the leader of every Raft group. */
   readonly leader: ClusterNode;
   readonly bystander: ClusterNode;
   /** The active cluster version. */

@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');
 
 /**
- * Builds a release from git history with the dependencies in its lockfile, and returns its folder. To save time, the
+ * Builds a release from git history with the dependencies in its lockfile, and returns its directory. To save time, the
  * sources are not type-checked or bundled, and the build is cached.
  */
 export async function releaseBuild(commit: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** The clients and command lines of the releases, built from git history, against a node of this checkout. */
+/** Tests the client and CLI of each release, built from git history, against a node from this checkout. */
 
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
@@ -49,7 +49,7 @@ for (const release of releases()) {
       }
       assert.equal((await client.openProducer('importer')).lastSequence, 2);
 
-      // A whole batch, and scattered events that the node packs anew.
+      // Covers both a whole batch and scattered events that the node must repack.
       const later = Array.from({ length: 200 }, (_, at) => ({
         namespace: `/later/${at % 50}`,
         data: `${at}`,

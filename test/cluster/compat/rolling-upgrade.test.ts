@@ -30,7 +30,7 @@ function install(node: ClusterNode, root: string): void {
   writeFileSync(`${node.logPath}.trace`, '');
 }
 
-/** The calls that `node` defines, or that it has answered for the node with this actor id. */
+/** Returns the calls that `node` defines, or that it has handled for the node with this actor id. */
 function traced(node: ClusterNode, kind: 'defines' | number): string[] {
   return readFileSync(`${node.logPath}.trace`, 'utf8').match(new RegExp(`(?<=^${kind} ).*`, 'gm')) ?? [];
 }
@@ -127,7 +127,7 @@ for (const { release, version, callCount } of RELEASES)
         });
         assert.deepEqual(unused, []);
 
-        // A leader of ad8c9e0 could not load a recursive schema, and would refuse every append.
+        // A leader running ad8c9e0 could not load a recursive schema and would reject every append.
         const recursive = { schemas: { '/trees': { items: { $ref: '#' } } } };
         await cluster.client().transferLeadership(first.actor);
         if (version < VERSION_4)

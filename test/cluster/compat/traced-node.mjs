@@ -1,5 +1,5 @@
-// Runs the server of the build in TRACED_ROOT. Appends to TRACE_PATH which relayed calls it defines ("defines NAME")
-// and which it has answered ("ACTOR NAME", with the actor id of the relaying node).
+// Runs the server of the build in TRACED_ROOT. Logs to TRACE_PATH the relayed calls that it defines ("defines NAME")
+// and that it has handled ("ACTOR NAME", with the actor id of the relaying node).
 import { appendFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';

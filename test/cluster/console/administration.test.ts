@@ -184,7 +184,7 @@ describe('the console on a secured cluster', () => {
     assert.doesNotMatch(await clerk.text(), /parcels|Scheduled|Settings/);
   });
 
-  it('shows a secret once, hides what the key may not do, and ends its session on revocation', async () => {
+  it("shows a secret once, hides forbidden actions, and ends a key's session on revocation", async () => {
     await clientOf().append([{ namespace: '/public/1' }, { namespace: '/private/1' }]);
     await using tab = await openAsAdmin('#/access');
     await tab.submit('Create API key', { Name: 'viewer', 'Read events': true, 'Namespace globs': '/public/**' });
