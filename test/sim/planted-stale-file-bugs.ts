@@ -26,11 +26,11 @@ export const PLANTED_STALE_FILE_BUGS: Readonly<Record<string, Planted>> = {
     bug: rewritesJournalMarker(({ salt: _, ...marker }) => marker),
   },
   "the journal's marker is not checked against the boot": {
-    foundWith: 6,
+    foundWith: 61,
     bug: rewritesJournalMarker((marker, boot) => ({ ...marker, boot })),
   },
   'a node forgets which start stamped its files': {
-    foundWith: 2,
+    foundWith: 6,
     bug: {
       concernsStaleFiles: true,
       async opening(options) {
