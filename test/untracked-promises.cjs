@@ -5,7 +5,7 @@
  */
 const hooks = require('node:async_hooks');
 
-/** Matches both a single test file and the entry point that run.mjs writes for a folder. */
+/** Matches both a single test file and the entry point that run.mjs writes for a directory. */
 const SIMULATIONS = /\/(test\/|slow-|quick-)(group-zero|machine|offline|service|sim|storage|stream)[/.-]/;
 
 if (process.versions.node.startsWith('20.') && SIMULATIONS.test(process.argv[1])) {

@@ -2,24 +2,21 @@ import { readdirSync, readlinkSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { until } from './until.js';
 
-/**
- * How much of each kind keeps this process alive, sockets and timers among it; and its sockets, also those that don't.
- */
+/** Counts the resources that keep this process alive, by type, and all its sockets, including unreferenced ones. */
 export function held(): Record<string, number> {
   const counts: Record<string, number> = { sockets: socketCount() };
   for (const kind of process.getActiveResourcesInfo()) {
-    // What polls for this is one at times.
+    // Ignore immediates, because the polling code creates some.
     if (kind !== 'Immediate') counts[kind] = (counts[kind] ?? 0) + 1;
   }
   return counts;
 }
 
 /**
- * Waits, for a moment only, until this process holds no more than `before` of anything. It takes a fraction of a second
- * where the machine is not busy.
+ * Waits up to 5 s until no resource count exceeds its value in `before`. On an idle machine this takes under a second.
  */
 export async function untilReleased(before: Readonly<Record<string, number>>): Promise<void> {
-  // What dials only in a later turn of the event loop has had its chance then.
+  // Give deferred connection attempts a chance to start.
   for (let turns = 0; turns < 20; turns++) await turn();
   await until('all is released', () => Object.entries(held()).every(([kind, count]) => count <= (before[kind] ?? 0)), {
     timeoutMs: 5000,
@@ -27,7 +24,7 @@ export async function untilReleased(before: Readonly<Record<string, number>>): P
   });
 }
 
-/** A system without this folder has only the count of what keeps the process alive. */
+/** Returns 0 on systems without /proc, so only the active resources are compared there. */
 function socketCount(): number {
   try {
     return readdirSync('/proc/self/fd').filter((name) => isSocket(`/proc/self/fd/${name}`)).length;
@@ -40,7 +37,7 @@ function isSocket(path: string): boolean {
   try {
     return readlinkSync(path).startsWith('socket:');
   } catch {
-    // It was the folder itself.
+    // The descriptor belonged to the directory listing and is already closed.
     return false;
   }
 }

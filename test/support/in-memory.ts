@@ -1,6 +1,6 @@
 import { createTestCluster, type TestCluster, type TestClusterOptions } from '../../src/testing/index.js';
 
-/** Wraps a test body, and passes it a new cluster in memory. */
+/** Wraps a test body and passes it a new in-memory cluster. */
 export function withTestCluster(
   options: TestClusterOptions,
   body: (cluster: TestCluster) => Promise<void>,

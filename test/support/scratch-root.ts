@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { IS_SOAK } from './scale.js';
 
 const IN_MEMORY = '/dev/shm';
-/** Containers often have only 64 MiB there. */
+/** The free space required in /dev/shm. Containers often have only 64 MiB there. */
 const FREE_BYTES_MIN = 4 * 2 ** 30;
 
 /**
- * The parent folder for data of storage tests: a file system in memory if one is available, because they otherwise
+ * Returns the parent directory for storage test data. Prefers an in-memory file system, because the tests otherwise
  * spend half of their time in fsync. Soak runs use the disk, as do the nodes of cluster tests.
  */
 export function scratchRoot(): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Generous: these tests share a slow machine with everything else that runs on it. */
+/** The default timeout. It is generous because tests may run on a slow, shared machine. */
 export const DEADLINE_MS = 60_000;
 
 /** Polls are frequent at first, so short waits end promptly, and then slow down, so long waits cost little CPU time. */
@@ -11,13 +11,13 @@ const POLL_MS_MAX = 150;
 export interface UntilOptions {
   readonly timeoutMs?: number;
   readonly everyMs?: number;
-  /** Told where it was in vain: what the condition saw last. */
+  /** Describes the last observed state, for the timeout message. */
   readonly state?: () => string;
 }
 
 /**
- * Polls until `condition` answers with something other than false or undefined, and returns that. Fails, saying `what`,
- * at the deadline.
+ * Polls until `condition` returns a value other than false or undefined, and returns that value. On timeout, fails with
+ * a message that includes `what`.
  */
 export async function until<T>(
   what: string,

@@ -30,21 +30,21 @@ import {
   tailAfter,
 } from '../../../src/wire/index.js';
 
-/** What runs on a group, as far as its storage goes. */
+/** The part of a state machine kind that storage needs. */
 type StoredMachine = Pick<MachineKind<never, StateMachine>, 'initial' | 'decode'>;
 
-/** What one group has on its disk. */
+/** The persistent state of one Raft group. */
 export interface GroupDisk {
   readonly machine: StoredMachine;
   hardState: HardState;
-  /** What the first of `records` builds on. */
+  /** The checkpoint that precedes the first of `records`. */
   checkpoint: Checkpoint;
   records: LogRecord[];
   commitIndex: LogIndex;
-  /** The log can be cut behind each so many records. Default: behind any. */
+  /** Records per segment. The log can only be compacted at segment boundaries. Default: 1. */
   readonly segmentRecords?: number | undefined;
   deletedLog?: LastEntry | undefined;
-  /** Only `hardState` and `deletedLog` are left. */
+  /** Set if the replica was deleted. Only `hardState` and `deletedLog` remain valid. */
   isTombstone?: true;
 }
 
@@ -55,26 +55,25 @@ interface Call {
 }
 
 /**
- * The storage port without a disk. What `persist` was given counts as durable
- * only once the call has resolved; a test may hold calls back, end them one by
- * one, and let one fail.
+ * An in-memory `Storage`. A write is durable only once its `persist` call has resolved. A test can hold calls, complete
+ * them one at a time, or fail them.
  */
 export class MemoryStorage implements Storage, GroupFolder {
   readonly disks: Map<GroupId, GroupDisk>;
-  /** Calls that have not ended, oldest first. */
+  /** Pending `persist` calls, oldest first. */
   readonly waiting: Call[] = [];
-  /** While true, calls end only by {@link completeNext}. */
+  /** While true, calls complete only through {@link completeNext}. */
   held = false;
   readRequests = 0;
-  /** The groups that were made since a test last emptied it. */
+  /** The Raft groups created so far. Tests may clear this list. */
   readonly created: GroupId[] = [];
-  /** Logs that were replaced by one. */
+  /** The number of snapshots installed. */
   snapshots = 0;
   private readonly logs = new Map<GroupId, MemoryLog>();
   private failure: { readonly error: unknown } | undefined;
   private readonly machines: MachineKinds;
 
-  /** `machines`: what may run on groups that are made later. */
+  /** `machines` lists the state machine kinds available to Raft groups that are created later. */
   constructor(disks: Map<GroupId, GroupDisk>, machines: MachineKinds = {}) {
     this.disks = disks;
     this.machines = machines;
@@ -89,7 +88,7 @@ export class MemoryStorage implements Storage, GroupFolder {
     return [...this.disks.keys()].filter((id) => !this.logs.has(id));
   }
 
-  /** A group comes into being while the node runs. */
+  /** Adds a Raft group at run time. */
   add(id: GroupId, disk: GroupDisk): void {
     this.disks.set(id, disk);
     this.logs.set(id, new MemoryLog(disk, () => this.readRequests++));
@@ -129,7 +128,7 @@ export class MemoryStorage implements Storage, GroupFolder {
     });
   }
 
-  /** Carries out the oldest call that waits. */
+  /** Completes the oldest pending call. */
   completeNext(): void {
     const call = present(this.waiting.shift(), 'no write is under way');
     this.snapshots += call.requests.filter(({ snapshot }) => snapshot !== undefined).length;
@@ -148,7 +147,7 @@ export class MemoryStorage implements Storage, GroupFolder {
     this.completeAll();
   }
 
-  /** The write under way fails, with all that wait and all that follow. */
+  /** Fails all pending and future writes. */
   fail(error: unknown): void {
     this.failure ??= { error };
     for (const call of this.waiting.splice(0)) call.reject(error);
@@ -207,7 +206,7 @@ class MemoryLog implements GroupLog {
     return checkpointAt(this.disk, index);
   }
 
-  /** None ever: the state is made anew from the records. */
+  /** Never requests a checkpoint, because recovery replays the records. */
   checkpointDue(): undefined {
     return undefined;
   }
@@ -246,7 +245,7 @@ export function emptyGroupDisk(membership: Membership, machine: StoredMachine): 
   };
 }
 
-/** In the order of the real one: hard state, snapshot, truncation, records, cut. */
+/** Applies a request in the order that real storage uses: hard state, snapshot, truncation, records, compaction. */
 function apply(disk: GroupDisk, { snapshot, truncateAfter, records, hardState, cutThrough }: PersistRequest): void {
   if (hardState !== undefined) disk.hardState = hardState;
   if (snapshot !== undefined) {

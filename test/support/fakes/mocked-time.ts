@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 
-/** Stops `performance.now` and `setTimeout` for a test. The result lets so many milliseconds pass on both. */
+/** Freezes `performance.now` and `setTimeout` for a test. Returns a function that advances both. */
 export function mockedTime(context: TestContext): (ms: number) => Promise<void> {
   let nowMs = 0;
   context.mock.method(performance, 'now', () => nowMs);

@@ -1,7 +1,7 @@
 import { proto } from '../../../src/wire/index.js';
 
-/** A request for everything but for what is given. */
+/** Returns a read request with default values for all fields that are not given. */
 export function readRequest(given: Partial<proto.ReadRequest> = {}): proto.ReadRequest {
-  // What the protocol takes an empty message for.
+  // Decoding an empty message yields the protobuf defaults.
   return { ...proto.ReadRequest.decode(new Uint8Array(0)), ...given };
 }

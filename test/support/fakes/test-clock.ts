@@ -1,11 +1,11 @@
 import type { Timer } from '../../../src/raft-group/index.js';
 import { HostClock } from '../../../src/sim/runtime/time.js';
 
-/** A clock at which its node does not look while others' time passes. */
+/** A node's clock, whose timers can be suspended while time passes for the other nodes. */
 export class TestClock extends HostClock {
-  /** What an operator does to the time of day. */
+  /** Shifts the wall clock without affecting monotonic time. */
   utcOffsetMs = 0;
-  /** Timers that have neither fired nor been cancelled. */
+  /** The number of timers that have neither fired nor been cancelled. */
   timers = 0;
   private isIgnored = false;
   private late: (() => void)[] = [];

@@ -42,42 +42,42 @@ export const SETTINGS: Settings = {
 const NOBODY: Membership = { voters: [], outgoing: [], learners: [], members: [] };
 
 export interface TestClusterOptions {
-  /** Default: three. */
+  /** The actor ids of the founding members. Default: 1, 2 and 3. */
   readonly founders?: readonly number[];
-  /** Nodes that no group names; the test starts them. */
+  /** Nodes that are in no Raft configuration. The test must start them. */
   readonly spares?: readonly number[];
-  /** Default: one, which is GROUP. */
+  /** The number of streams. Default: 1, whose Raft group is GROUP. */
   readonly streams?: number;
   readonly cacheBytes?: number;
   readonly segmentBytes?: number | undefined;
-  /** Whether groups in which nothing happens quiesce. Default: they do not. */
+  /** Whether idle Raft groups quiesce. Default: false. */
   readonly quiescence?: boolean;
-  /** Whether the configurations of all groups follow the members in group 0. Default: they stay as they are. */
+  /** Whether all Raft configurations are reconciled with the member list in group 0. Default: false. */
   readonly reconciles?: boolean;
-  /** Of the log of group 0. Default: one, so that it is cut as soon as a record is applied. */
+  /** Records per segment of the group 0 log. Default: 1, so the log is compacted as soon as a record is applied. */
   readonly segmentRecords?: number;
-  /** Default: never. */
+  /** How long a member may be unreachable before its replicas are replaced. Default: never. */
   readonly replaceAfterMs?: number;
-  /** What sends for webhooks, on every node. Default: nothing does. */
+  /** The webhook transport of every node. Default: none. */
   readonly webhooks?: WebhookTransport;
-  /** Default: of several nodes, the one with the lowest actor id stands for election first. */
+  /** Randomizes election timeouts. By default, the node with the lowest actor id campaigns first. */
   readonly random?: Random;
 }
 
 /**
- * Nodes on the simulator's hosts and links, without its faults: what is said arrives at once, in order, and time passes
- * when the test says so. What goes wrong is what the test does.
+ * A cluster on the simulator's hosts and links, without random faults. Messages arrive immediately and in order. The
+ * test advances time and injects any faults.
  */
 export class TestCluster {
   readonly nodes = new Map<ActorId, TestNode>();
   readonly streams: readonly GroupId[];
-  /** What nodes have said to each other, since a test last emptied it. */
+  /** The messages that nodes have sent to each other. Tests may clear this list. */
   said: Letter[] = [];
-  /** What gets lost on its way, with nobody the wiser. */
+  /** Selects messages to drop silently. */
   loses: (letter: Letter) => boolean = () => false;
-  /** What waits on its way until {@link deliver}. */
+  /** Selects messages to hold until {@link deliver} is called. */
   holds: (letter: Letter) => boolean = () => false;
-  /** Whether a node can be asked for the time. */
+  /** Whether clock check messages can reach a node. */
   telling: (actor: ActorId) => boolean = () => true;
   private readonly options: TestClusterOptions;
   private readonly founders: Membership;
@@ -119,7 +119,7 @@ export class TestCluster {
     return present(this.node(actor).streams.get(groupId(group)), `node ${actor} has no stream ${group}`);
   }
 
-  /** Starts a node from what is on its disk; another `speaker` is another node under its actor id. */
+  /** Starts a node from its disk. Pass `speaker` to start a different instance under the same actor id. */
   start(actor: number, speaker: Partial<Speaker> = {}): TestNode {
     const { random, quiescence = false, reconciles, cacheBytes = 1024 * 1024 } = this.options;
     const storage = new MemoryStreamStorage(
@@ -165,8 +165,8 @@ export class TestCluster {
   }
 
   /**
-   * Kills a node. What its storage has not confirmed is lost, and nobody who waits there hears of it. `news`: whether
-   * the others' links say that its process is gone.
+   * Kills a node. Unconfirmed writes are lost, and its pending calls never settle. With `news` set to 'refused', the
+   * peers' links report that the process is gone.
    */
   crash(actor: number, news: 'refused' | 'none' = 'none'): void {
     const node = this.node(actor);
@@ -176,14 +176,14 @@ export class TestCluster {
     if (news === 'refused') for (const peer of this.nodes.values()) this.links.tell(peer, node, 'refused');
   }
 
-  /** An empty disk: the node that is started on it is to be another one than before. */
+  /** Gives a node an empty disk. It should then be started as a new instance. */
   emptyDisk(actor: number): void {
     this.disks.set(actorId(actor), this.newDisks(NOBODY));
   }
 
   // Links
 
-  /** Nobody hears a node any more, nor does it hear anybody, and no link tells of it. */
+  /** Isolates a node in both directions, without any link reporting a failure. */
   cut(actor: number): void {
     for (const peer of this.disks.keys()) {
       this.links.cut(actorId(actor), peer);
@@ -195,7 +195,7 @@ export class TestCluster {
     this.links.heal();
   }
 
-  /** Delivers what was held back. */
+  /** Delivers the held messages and stops holding new ones. */
   deliver(): void {
     this.holds = () => false;
     for (const deliver of this.held.splice(0)) deliver();
@@ -203,7 +203,7 @@ export class TestCluster {
 
   // Time
 
-  /** Everything that is due, and whatever follows from it, until nothing moves. Time stands still. */
+  /** Runs all due work and its follow-up work until the cluster is idle. Time does not advance. */
   async settle(): Promise<void> {
     for (let quiet = 0, turns = 0; quiet < 3; turns++) {
       if (turns > 5000) throw new Error('five thousand turns, and something still moves');
@@ -211,7 +211,7 @@ export class TestCluster {
     }
   }
 
-  /** What is due now, and not yet what follows from it. True where there was anything. */
+  /** Runs the work that is due now, but not its follow-up work. Returns whether there was any. */
   async turn(): Promise<boolean> {
     const isDue = this.queue.nextMs <= this.queue.nowMs;
     let isOver = false;
@@ -223,7 +223,7 @@ export class TestCluster {
     return isDue;
   }
 
-  /** Lets time pass. Where actors are named, the others do not look at their clocks before they are to again. */
+  /** Advances time. If `actors` are given, the timers of all other nodes stay suspended until a later call. */
   async advance(ms: number, ...actors: number[]): Promise<void> {
     const untilMs = this.queue.nowMs + ms;
     for (const { actor, clock } of this.nodes.values()) clock.ignore(actors.length > 0 && !actors.includes(actor));
@@ -235,7 +235,7 @@ export class TestCluster {
     this.queue.nowMs = untilMs;
   }
 
-  /** Lets time pass until `holds`, for at most so long; returns how long it took. */
+  /** Advances time until `holds` returns true, and returns the elapsed milliseconds. Throws after `withinMs`. */
   async advanceUntil(what: string, withinMs: number, holds: () => boolean, ...actors: number[]): Promise<number> {
     for (let passed = 0; ; passed += 10) {
       if (holds()) return passed;
@@ -250,15 +250,15 @@ export class TestCluster {
     await this.commitIsKnown();
   }
 
-  /** Lets everybody hear of what is committed: where no append follows, the leader tells it a little later. */
+  /** Waits for the delayed commit notice that the leader sends if no append follows a commit. */
   async commitIsKnown(): Promise<void> {
     await this.settle();
     await this.advance(LIMITS.commitNoticeMs);
   }
 
-  // What there is
+  // Inspection
 
-  /** By stream; undefined where the running nodes do not agree, or that one does not lead. */
+  /** Returns each stream's leader, or undefined if the running nodes disagree or name a node that is not leader. */
   leaders(): (ActorId | undefined)[] {
     return this.streams.map((id) => {
       const groups = [...this.nodes.keys()].map((actor) => this.stream(actor, id).group);
@@ -277,7 +277,7 @@ export class TestCluster {
     return [...this.nodes.values()].every(({ groups }) => [...groups.all].every(({ isQuiesced }) => isQuiesced));
   }
 
-  /** A node's committed events, in order: `1.2` is counter 1, taken in by node 2. */
+  /** Returns the ids of a node's committed events in order. `1.2` is counter 1, received by node 2. */
   async eventsOf(actor: number): Promise<string[]> {
     const records = await this.recordsOf(actor, this.stream(actor).group.commitIndex);
     return records
@@ -288,7 +288,7 @@ export class TestCluster {
       );
   }
 
-  /** From the log's begin on. */
+  /** Returns a node's records from the start of its log through the given index. */
   async recordsOf(actor: number, through: number): Promise<LogRecord[]> {
     const { group } = this.stream(actor);
     const records: LogRecord[] = [];
@@ -302,7 +302,7 @@ export class TestCluster {
   }
 
   private carry(letter: Letter, deliver: () => void): boolean {
-    // A link notices soon that nobody is there any more.
+    // A real link would soon detect that the peer is down.
     if (!this.nodes.has(letter.to)) return false;
     this.said.push(letter);
     if (this.holds(letter)) this.held.push(deliver);
@@ -318,13 +318,13 @@ export class TestCluster {
   }
 }
 
-/** One run of a node. */
+/** One run of a node, from start to crash. */
 export class TestNode extends Host {
   readonly storage: MemoryStreamStorage;
-  /** What the group of the first stream has told. */
+  /** Records the notifications of the first stream's Raft group. */
   readonly observed = new Observed();
   readonly unknownGroups: GroupId[] = [];
-  /** What it could not go on with. */
+  /** The fatal errors that the node reported. */
   readonly fatal: unknown[] = [];
 
   constructor(speaker: Speaker, storage: MemoryStreamStorage) {
@@ -355,7 +355,7 @@ export class TestNode extends Host {
   }
 }
 
-/** A batch of so many events. */
+/** Returns a packed batch of `count` events. */
 export function batch(count = 1, dataBytes = 8): PackedBody {
   return packBody(
     Array.from({ length: count }, (_, position) => ({

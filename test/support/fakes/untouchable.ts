@@ -1,7 +1,7 @@
 import { LIMITS } from '../../../src/base/index.js';
 import { Reading, Service, type ServiceOptions } from '../../../src/service/index.js';
 
-/** What is touched before the caller is known to be allowed fails the test. */
+/** Returns a stub that throws on any use, to prove that nothing is accessed before authorization. */
 function untouchable<Type extends object>(name: string): Type {
   const proxy = new Proxy(() => undefined, {
     get: (_, key) => {
@@ -21,7 +21,7 @@ export function isUntouchable(value: unknown): boolean {
   return UNTOUCHABLE.has(value);
 }
 
-/** A service that can do nothing but refuse. */
+/** Returns a service whose dependencies all throw, so it can only reject calls. */
 export function serviceOfNobody(): Service {
   const options: Omit<ServiceOptions, 'reading'> = {
     streams: untouchable('streams'),

@@ -1,16 +1,16 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 
-/** Of HTTP/2: the length and the kind of each frame stand before it. */
+/** The size of an HTTP/2 frame header, which contains the frame's length and type. */
 const FRAME_HEADER_BYTES = 9;
 const DATA_FRAME = 0;
 
 /**
- * A TCP proxy that breaks a connection off in place of every so many-th answer: the request has reached the node, and
- * the caller never hears of it.
+ * A TCP proxy that resets the connection instead of forwarding every nth response. The node has received the request,
+ * but the caller never learns the outcome.
  */
 export class AnswerDropper {
-  /** Answers that did not arrive. */
+  /** The number of dropped responses. */
   dropped = 0;
   private readonly server: Server;
   private readonly targetPort: number;

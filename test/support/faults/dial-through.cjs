@@ -1,8 +1,7 @@
 /**
- * Loaded into a node before its own code (`node --require`): a connection to one
- * of the ports in DIAL_THROUGH goes to the port that is given there instead. All
- * nodes are told the same address of a member, and so only this lets each of
- * them dial it through a proxy of its own. A proxy that lives in the same process says `direct`.
+ * Preloaded into a node with `node --require`. Redirects outgoing connections using the port map in DIAL_THROUGH. All
+ * nodes know a member by the same address, so this is the only way to give each pair of nodes its own proxy. A proxy in
+ * the same process sets the `direct` option to bypass the redirection.
  */
 const { Socket } = require('node:net');
 
@@ -11,7 +10,7 @@ const through = JSON.parse(process.env.DIAL_THROUGH ?? '{}');
 const { connect } = Socket.prototype;
 
 Socket.prototype.connect = function connectThrough(...args) {
-  // Both `socket.connect(options)` and what net.connect() hands on: a list that begins with the options.
+  // Handles both `socket.connect(options)` and net.connect(), which passes an array that starts with the options.
   const options = Array.isArray(args[0]) ? args[0][0] : args[0];
   const port = through[String(options?.port)];
   if (port !== undefined && options.direct !== true) options.port = port;

@@ -1,7 +1,4 @@
-/**
- * Loaded into a node before its own code (`node --require`): what it writes to LevelDB with a sync counts as durable
- * HELD_SYNCS_MS later than it is.
- */
+/** Preloaded into a node with `node --require`. Delays the completion of synced LevelDB writes by HELD_SYNCS_MS. */
 const { setTimeout: sleep } = require('node:timers/promises');
 const binding = require('classic-level/binding');
 

@@ -1,22 +1,22 @@
 import type { Socket } from 'node:net';
 
-/** What a lane lets pass. */
+/** The network condition that a lane simulates. */
 export type Weather =
   | { readonly name: 'clear' }
   | { readonly name: 'cut' }
   | { readonly name: 'delayed'; readonly delayMs: number }
   | { readonly name: 'dripping'; readonly bytesPerSecond: number };
 
-/** Something on its way: bytes, or the news that the connection ended or broke. */
+/** An item in transit: data, a graceful close or a reset. */
 interface Parcel {
   readonly what: Buffer | 'end' | 'break';
   readonly sentMs: number;
 }
 
-/** What may wait in a lane: beyond it the sender is held back, as by a full TCP window. */
+/** The buffer size of a lane. Beyond it, the sender is paused, as with a full TCP window. */
 const WAITING_BYTES = 256 * 1024;
 
-/** How often a dripping lane lets something pass. */
+/** The interval between the writes of a throttled lane. */
 const DRIP_MS = 20;
 
 /** One direction of a connection through a proxy. */
@@ -38,7 +38,7 @@ export class Lane {
       this.take(bytes);
     });
     from.once('end', () => this.take('end'));
-    // Its 'close' follows, and says the same.
+    // The 'close' event follows and also reports the error.
     from.on('error', () => undefined);
     from.once('close', (broken) => {
       if (broken) this.take('break');
@@ -63,7 +63,7 @@ export class Lane {
     if (this.timer === undefined) this.pass();
   }
 
-  /** Lets pass what may now. */
+  /** Forwards as much queued data as the current condition allows. */
   private pass(): void {
     for (let next = this.waiting[0]; next !== undefined; next = this.waiting[0]) {
       if (this.weather.name === 'cut' || this.to.writableNeedDrain) return;
@@ -107,7 +107,7 @@ export class Lane {
     this.timer = undefined;
   }
 
-  /** Nobody is there any more whom anything could reach. The other side hears of it by its own lane. */
+  /** Discards queued data after the destination has closed. The opposite lane notifies the sender. */
   private over(): void {
     this.stopTimer();
     this.waiting.length = 0;
@@ -117,8 +117,8 @@ export class Lane {
 }
 
 /**
- * With a RST, unless the socket has begun to end: Node 20 never lets go of one that is reset then, and spins when the
- * process is to end.
+ * Closes a socket with a TCP reset, unless it is already ending. Node 20 never releases a socket that is reset in that
+ * state, and spins at process exit.
  */
 export function breakOff(socket: Socket): void {
   if (socket.writableEnded) socket.destroy();

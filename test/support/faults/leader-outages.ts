@@ -10,15 +10,15 @@ import { LinkProxy } from './link-proxy.js';
 interface Place {
   readonly cluster: Cluster;
   readonly leader: ClusterNode;
-  /** Between this process and the leader. */
+  /** The proxy between this process's clients and the leader. */
   readonly clients: LinkProxy;
 }
 
-/** A way in which a cluster loses its leader, and gets that node back. */
+/** A fault that makes the leader unavailable, and the action that ends it. */
 export interface LeaderOutage {
   readonly begin: (place: Place) => unknown;
   readonly end: (place: Place) => unknown;
-  /** It cuts links: the cluster has to have proxies. */
+  /** Whether the outage cuts links, which requires a cluster with proxies. */
   readonly isCut?: true;
 }
 
@@ -65,20 +65,19 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
 };
 
 interface Measuring {
-  /** A created stream; absent: `default`. */
+  /** The name of an existing stream. Default: `default`. */
   readonly stream?: string | undefined;
   /** If absent, the outage lasts until every kind of call of every client has succeeded during it. */
   readonly lastsMs?: number;
   readonly afterwardsMs?: number;
 }
 
-/** By client, then by kind of call: milliseconds. */
+/** Gaps in milliseconds, by client and then by kind of call. */
 export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
 
 /**
- * How long clients went without a success at most, while the cluster lost its leader for `lastsMs` and for
- * `afterwardsMs` after that. One client follows the leader; the others stay with the node that they begin with, as long
- * as that answers.
+ * Measures the longest time that clients went without a successful call, during a leader outage of `lastsMs` and for
+ * `afterwardsMs` after it. One client follows the leader. The others stay with their first node while it responds.
  */
 export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: Measuring): Promise<Gaps> {
   const proxies = new Map<ClusterNode, LinkProxy>();
@@ -90,7 +89,7 @@ export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuri
   } finally {
     // Later connections must not be redirected to the closed proxies.
     Socket.prototype.connect = connect;
-    // One that listens would keep the process of a failed test alive.
+    // A listening proxy would keep the process of a failed test alive.
     for (const proxy of proxies.values()) await proxy.close();
   }
 }
@@ -124,7 +123,7 @@ async function measured(
   for (const gaps of each) gaps.begin();
   await begin(place);
   if (lastsMs !== undefined) await sleep(lastsMs);
-  // Twice: the first round may be served from what the old leader sent, or before its successor is elected.
+  // Wait twice, because the first round may be served from the old leader's data or before its successor is elected.
   else for (let round = 0; round < 2; round++) await Promise.all(each.map((gaps) => gaps.moving()));
   const longest = (): Gaps => Object.fromEntries(Object.entries(all).map(([name, gaps]) => [name, gaps.longest]));
   let found = longest();
@@ -152,13 +151,13 @@ async function replicasOf(
   });
 }
 
-/** From now on this process dials the nodes through proxies. */
+/** Routes this process's future connections to the nodes through the proxies. */
 function dialThrough(proxies: ReadonlyMap<ClusterNode, LinkProxy>): void {
   const ports = [...proxies].map(([node, proxy]) => [node.port, proxy.port]);
   process.env['DIAL_THROUGH'] = JSON.stringify(Object.fromEntries(ports));
   const require = createRequire(import.meta.url);
   const path = require.resolve('./dial-through.cjs');
-  // Each cluster has its own ports.
+  // Reload the module, because each cluster has different ports.
   Reflect.deleteProperty(require.cache, path);
   require(path);
 }

@@ -7,7 +7,7 @@ import { freePort } from '../processes/free-ports.js';
 import { until } from '../until.js';
 import { LinkProxy } from './link-proxy.js';
 
-/** One end of a connection, with all that it has heard. */
+/** One end of a connection. Records everything that it receives. */
 class End {
   readonly socket: Socket;
   heard = '';
@@ -67,7 +67,7 @@ async function withProxy(body: (scene: Scene) => Promise<void>): Promise<void> {
   }
 }
 
-/** A new connection carries something both ways. */
+/** Checks that a new connection carries data in both directions. */
 async function exchange({ dial }: Scene): Promise<void> {
   const { caller, target } = await dial();
   caller.say('ping');
@@ -76,7 +76,7 @@ async function exchange({ dial }: Scene): Promise<void> {
   await caller.hears('pong');
 }
 
-test('what is said passes both ways, and so does the end of it', () =>
+test('forwards data and half-closes in both directions', () =>
   withProxy(async (scene) => {
     const { caller, target } = await scene.dial();
     caller.say('to the target');
@@ -90,7 +90,7 @@ test('what is said passes both ways, and so does the end of it', () =>
     await until('the caller hears of the end', () => caller.ended);
   }));
 
-test('one way is cut: the other one goes on, and what was held arrives in order when it heals', () =>
+test('a one-way cut leaves the other direction open and delivers held data in order after healing', () =>
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
     proxy.cut('there');
@@ -108,7 +108,7 @@ test('one way is cut: the other one goes on, and what was held arrives in order 
     await later.target.hears('a later connection');
   }));
 
-test('both ways are cut: not even the end of a process is heard of, until it heals', () =>
+test('a two-way cut also holds back closes and resets until it heals', () =>
   withProxy(async ({ proxy, dial }) => {
     const [ends, breaks] = [await dial(), await dial()];
     proxy.cut();
@@ -122,7 +122,7 @@ test('both ways are cut: not even the end of a process is heard of, until it hea
     await until('the ends are heard of', () => ends.target.ended && breaks.caller.brokenBy === 'ECONNRESET');
   }));
 
-test('a cut holds the sender back: it keeps no more than a window', () =>
+test('a cut applies backpressure to the sender once the buffer is full', () =>
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
     proxy.cut('there');
@@ -140,7 +140,7 @@ test('a cut holds the sender back: it keeps no more than a window', () =>
     await until('all of it arrives', () => target.heard.length === all.length);
   }));
 
-test('a delay is kept, and the order with it', () =>
+test('delays data without reordering it', () =>
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
     proxy.delay(150, 'there');
@@ -152,7 +152,7 @@ test('a delay is kept, and the order with it', () =>
     assert.ok(tookMs >= 149, `it took ${tookMs} ms`);
   }));
 
-test('a dripping link brings a little at a time, and all of it', () =>
+test('a throttled link delivers all data at the limited rate', () =>
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
     proxy.drip(1000, 'there');
@@ -168,7 +168,7 @@ test('a dripping link brings a little at a time, and all of it', () =>
     await until('the rest comes at once', () => target.heard.endsWith(rest));
   }));
 
-test('a reset breaks off what stands and lets new connections through', () =>
+test('a reset breaks open connections but allows new ones', () =>
   withProxy(async (scene) => {
     const { caller, target } = await scene.dial();
     caller.say('before');
@@ -178,14 +178,14 @@ test('a reset breaks off what stands and lets new connections through', () =>
     await exchange(scene);
   }));
 
-test('where nobody listens the caller is broken off', async () => {
+test("resets the caller's connection if the target is not listening", async () => {
   const proxy = await LinkProxy.to(await freePort());
   const caller = new End(connect({ port: proxy.port, host: '127.0.0.1' }));
   await until('the caller is broken off', () => caller.brokenBy === 'ECONNRESET');
   await proxy.close();
 });
 
-test('whatever the weather does, nothing is lost, changed or overtaken', () =>
+test('never loses, changes or reorders data under random cuts, delays and throttling', () =>
   fc.assert(
     fc.asyncProperty(
       fc.array(fc.oneof(fc.constantFrom('cut', 'heal', 'delay', 'drip'), fc.integer({ min: 1, max: 70_000 })), {

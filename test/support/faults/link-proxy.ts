@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { breakOff, Lane, type Weather } from './lane.js';
 
-/** From whoever dials through the proxy to its target, or from the target back. */
+/** A direction: 'there' is from the caller to the target, and 'back' is the reverse. */
 export type Way = 'there' | 'back';
 
 interface Pair {
@@ -15,9 +15,8 @@ const CLEAR: Weather = { name: 'clear' };
 const BOTH: readonly Way[] = ['there', 'back'];
 
 /**
- * A TCP proxy that does what networks do. It changes no byte and keeps their
- * order; what can't pass waits, as in a TCP connection whose packets are lost:
- * when the network heals it arrives, however old it is by then.
+ * A TCP proxy that injects network faults. It never changes or reorders bytes. As with TCP under packet loss, blocked
+ * data is held and arrives when the network heals, however late.
  */
 export class LinkProxy {
   private readonly server: Server;
@@ -31,7 +30,7 @@ export class LinkProxy {
     server.on('connection', (caller) => this.through(caller));
   }
 
-  /** Listens on a port of loopback, 0 for any free one; whoever connects there is connected to `targetPort`. */
+  /** Starts a proxy to `targetPort` on a loopback port. Port 0 picks a free one. */
   static async to(targetPort: number, port = 0): Promise<LinkProxy> {
     const server = createServer({ allowHalfOpen: true, noDelay: true });
     const proxy = new LinkProxy(server, targetPort);
@@ -45,29 +44,27 @@ export class LinkProxy {
     return address.port;
   }
 
-  /** Connections that are open now. */
+  /** The number of open connections. */
   get connections(): number {
     return this.pairs.size;
   }
 
-  /** Nothing passes, and nobody hears of it: also not that a connection ended. */
+  /** Silently blocks all traffic, including connection closes. */
   cut(...ways: readonly Way[]): void {
     this.change({ name: 'cut' }, ways);
   }
 
-  /** Everything takes so much longer. */
+  /** Adds latency to all traffic. */
   delay(delayMs: number, ...ways: readonly Way[]): void {
     this.change({ name: 'delayed', delayMs }, ways);
   }
 
-  /** A thin line: so many bytes a second, a few at a time. */
+  /** Throttles the bandwidth and forwards data in small chunks. */
   drip(bytesPerSecond: number, ...ways: readonly Way[]): void {
     this.change({ name: 'dripping', bytesPerSecond }, ways);
   }
 
-  /**
-   * Breaks off every connection, as a restarting firewall does; what was on its way is lost. New ones are let through.
-   */
+  /** Resets all connections, like a restarting firewall. Data in transit is lost. New connections are allowed. */
   reset(): void {
     for (const { caller, target } of this.pairs) {
       breakOff(caller);
@@ -85,7 +82,7 @@ export class LinkProxy {
     await once(this.server, 'close');
   }
 
-  /** No ways: both. */
+  /** An empty `ways` means both directions. */
   private change(weather: Weather, ways: readonly Way[]): void {
     for (const way of ways.length === 0 ? BOTH : ways) {
       this.weather[way] = weather;
@@ -94,7 +91,7 @@ export class LinkProxy {
   }
 
   private through(caller: Socket): void {
-    // Also where this process itself dials its nodes through proxies: see dial-through.cjs.
+    // Bypass dial-through.cjs, in case this process also connects to its nodes through proxies.
     const direct = { direct: true };
     const target = connect({ port: this.targetPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true, ...direct });
     const lanes = {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
 import { LinkProxy } from './link-proxy.js';
 
-/** Where a node listens, and by which name it goes. */
+/** A node's actor id and listening port. */
 interface Place {
   readonly actor: number;
   readonly port: number;
 }
 
-/** What a node's process is started with, so that it dials the others through the proxies. */
+/** The arguments and environment that make a node connect to its peers through the proxies. */
 export interface Dialling {
   readonly nodeArguments: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
@@ -17,10 +17,9 @@ export interface Dialling {
 const DIAL_THROUGH = fileURLToPath(new URL('dial-through.cjs', import.meta.url));
 
 /**
- * A proxy between each node and each other, by who dials. A node talks on the
- * connections that it has dialled itself and only there, so the proxy from A to
- * B holds all that A tells B, and nothing that B tells A. Clients are not
- * concerned. What holds up the test's process holds up its network.
+ * One proxy for each ordered pair of nodes. A node sends only on connections that it opened, so the proxy from A to B
+ * carries all of A's messages to B and none of B's to A. Client traffic is not affected. The proxies run in the test
+ * process, so blocking its event loop stalls the network.
  */
 export class Network {
   private readonly places: readonly Place[];
@@ -38,7 +37,7 @@ export class Network {
     return new Network(places, proxies);
   }
 
-  /** The connections that `from` dials to `to`. */
+  /** Returns the proxy for the connections that `from` opens to `to`. */
   link(from: number, to: number): LinkProxy {
     const proxy = this.proxies.get(name(from, to));
     assert.ok(proxy !== undefined, `there is no link from ${from} to ${to}`);
@@ -49,12 +48,12 @@ export class Network {
     return [...this.proxies.values()];
   }
 
-  /** Nothing that `actor` says reaches anybody; it goes on hearing them. */
+  /** Blocks all messages from `actor`. It can still receive. */
   silence(actor: number): void {
     for (const other of this.othersThan(actor)) this.link(actor, other).cut();
   }
 
-  /** Nothing that is said to `actor` reaches it; it goes on being heard. */
+  /** Blocks all messages to `actor`. It can still send. */
   deafen(actor: number): void {
     for (const other of this.othersThan(actor)) this.link(other, actor).cut();
   }

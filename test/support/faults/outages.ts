@@ -8,10 +8,10 @@ import { FakeNode } from '../fakes/fake-node.js';
 import { held, untilReleased } from '../held.js';
 import { LinkProxy } from './link-proxy.js';
 
-/** How much the heap may have grown in the second half: what ten connections take, or of 250 outages 4 KiB each. */
+/** The allowed heap growth in the second half: the size of ten connections, or 4 KiB for each of 250 outages. */
 const GROWTH_BYTES_MAX = 1024 * 1024;
 
-/** A node that its clients reach through a proxy, and how it goes away from them and comes back. */
+/** A fake node behind a proxy, with several kinds of outage. */
 class Host {
   private readonly node: FakeNode;
   proxy: LinkProxy;
@@ -30,7 +30,7 @@ class Host {
     return `127.0.0.1:${this.proxy.port}`;
   }
 
-  /** Each begins an outage, and returns what ends it. */
+  /** Each function starts an outage and returns a function that ends it, if one is needed. */
   readonly outages = {
     refused: async () => {
       const { port } = this.proxy;
@@ -51,14 +51,14 @@ class Host {
         await this.node.start(port);
       };
     },
-    /** As a process that is stopped: its connections stand, also new ones, and nothing moves on them. */
+    /** Like a paused process: existing and new connections stay open but carry no data. */
     paused: async () => {
       this.proxy.cut();
       return async () => this.proxy.heal();
     },
   } satisfies Record<string, () => Promise<(() => Promise<void>) | void>>;
 
-  /** The fake's own record of what it was asked. */
+  /** Clears the fake node's recorded requests, which would otherwise count as heap growth. */
   forget(): void {
     this.node.received.length = 0;
     this.node.reads.length = 0;
@@ -71,9 +71,8 @@ class Host {
 }
 
 /**
- * One client that produces, reads and asks through so many outages of every kind. Nothing is left of them: no handle
- * beside those that it had before, no memory that grows, and nothing at all once it is closed. Returns by how much the
- * heap grew in the second half.
+ * Runs one client that produces, tails and gets events through `count` outages of all kinds. Checks that it leaks no
+ * handles or memory, and that closing it releases everything. Returns the heap growth in the second half, in bytes.
  */
 export async function surviveOutages(context: TestContext, count: number): Promise<number> {
   const log = new FakeLog();
@@ -89,8 +88,8 @@ export async function surviveOutages(context: TestContext, count: number): Promi
   };
   await useAll();
   const standing = held();
-  // The pool may also keep connections to the second node, for gets and for tails. With its proxy and its server, each
-  // is four sockets in this process, of which the proxy's two keep it alive.
+  // The pool may also keep two connections to the second node, for gets and for tails. Counting the proxy and the
+  // server, each uses four sockets in this process, of which the proxy's two keep the event loop alive.
   standing['sockets'] = (standing['sockets'] ?? 0) + 2 * 4;
   standing['TCPSocketWrap'] = (standing['TCPSocketWrap'] ?? 0) + 2 * 2;
   let outage = 0;
@@ -106,11 +105,11 @@ export async function surviveOutages(context: TestContext, count: number): Promi
     await untilReleased(standing);
     for (const host of hosts) host.forget();
     collect();
-    // V8 goes on compiling for hundreds of outages, and that is no leak.
+    // Exclude compiled code. V8 keeps compiling for hundreds of outages, which is not a leak.
     const code = getHeapCodeStatistics();
     return process.memoryUsage().heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size;
   };
-  // What is compiled and cached on the way shows in the first part.
+  // The first half is a warm-up for compilation and caches.
   const first = await heapAfter(count / 2);
   const grown = (await heapAfter(count)) - first;
   await tail.return();

@@ -1,6 +1,6 @@
 /**
- * An outsider knows what every node tells every caller: the cluster's id, and each member's actor, instance and
- * address. It sends every message between nodes with every field forged.
+ * Simulates a non-member that knows only what nodes tell any caller: the cluster id and each member's actor id,
+ * instance and address. It sends every kind of peer message with forged fields.
  */
 import assert from 'node:assert/strict';
 import {
@@ -22,7 +22,7 @@ const MEET_MS = 10_000;
 type Peer = RpcClient<typeof proto.PeerServiceDefinition>;
 type Pick = <Choice>(choices: readonly Choice[]) => Choice;
 
-/** Numbers that have broken something once, and some that are likely. */
+/** Typical values and boundary values that have caused bugs. */
 const NUMBERS = [0, 1, 2, 3, 7, 50, 1000, 65_536, 2 ** 31, 2 ** 32, 2 ** 40, Number.MAX_SAFE_INTEGER];
 
 function anyMessage(pick: Pick): NonNullable<proto.DeliverRequest['message']> {
@@ -78,7 +78,7 @@ function anyMessage(pick: Pick): NonNullable<proto.DeliverRequest['message']> {
   return pick(messages)();
 }
 
-/** What an outsider can find out, and make up. */
+/** The information that an outsider can discover or generate. */
 interface Findings {
   readonly pick: Pick;
   readonly clusterId: string;
@@ -121,7 +121,7 @@ function forgedProof({ pick, key }: Findings, handshake: CallerHandshake): proto
   ]);
 }
 
-/** One call of one method; resolves when the node has ended it. */
+/** Makes one forged call to a random method. Settles when the node ends the call. */
 async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<void> {
   const { pick, key, clusterId } = findings;
   const method = pick([
@@ -210,7 +210,7 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
   }
 }
 
-/** Passes a call on in the name of a caller that may do everything. */
+/** Relays a read on behalf of a forged principal with all permissions. */
 async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandshake): Promise<void> {
   const relay = peer.duplex('relay', { metadata: handshake.metadata, timeoutMs: CALL_MS });
   relay.onHeaders((header) => {
@@ -222,7 +222,7 @@ async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandsh
   await relay.receive(() => assert.fail('only members pass calls on'));
 }
 
-/** Where another node answers than was looked for, the outsider goes on all the same. */
+/** Processes the handshake headers, and continues even if a different node than the intended one responded. */
 function prove(handshake: CallerHandshake, header: (key: string) => string | undefined): void {
   try {
     handshake.takeHeaders(header);
@@ -240,7 +240,7 @@ export class Outsider {
     this.known = known;
   }
 
-  /** Asks every node who it is. With `security` it has the cluster's key, as the machine of a former member has. */
+  /** Collects each node's identity. Pass `security` to simulate a former member that still has the cluster key. */
   static async meet(addresses: readonly string[], security?: ChannelSecurity): Promise<Outsider> {
     const peers = addresses.map((address) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
     const own = { self: { actorId: 9, instanceId: '0'.repeat(32), address: '127.0.0.1:9' }, clusterId: '' };
@@ -252,13 +252,15 @@ export class Outsider {
     return new Outsider(peers, { clusterId: introductions[0]?.clusterId ?? '', members, key: NodeKey.generate() });
   }
 
-  /** One that knows as much, and connects in another way. */
+  /** Returns an outsider with the same knowledge but different channel security. */
   connectedBy(security: ChannelSecurity | undefined): Outsider {
     const peers = this.peers.map(({ address }) => new RpcClient(proto.PeerServiceDefinition, address, { security }));
     return new Outsider(peers, this.known);
   }
 
-  /** One forged call to the node at this place; returns how it was refused. Fails where an outsider gets anything. */
+  /**
+   * Makes one forged call to the node at index `place` and returns the error code. Fails if the call obtains any data.
+   */
   async attack(place: number, random: Random): Promise<ErrorCode | undefined> {
     const pick: Pick = (choices) => choices[Math.floor(random() * choices.length)] as (typeof choices)[number];
     const findings = { ...this.known, pick };

@@ -1,6 +1,5 @@
 /**
- * Loaded before a node's first line (`--require`): its time of day is off by SHIFTED_CLOCK_MS. Its monotonic clock is
- * not.
+ * Preloaded into a node with `node --require`. Shifts its wall clock by SHIFTED_CLOCK_MS, but not its monotonic clock.
  */
 const shiftMs = Number(process.env.SHIFTED_CLOCK_MS);
 if (!Number.isSafeInteger(shiftMs)) throw new Error('SHIFTED_CLOCK_MS: is no number of milliseconds');

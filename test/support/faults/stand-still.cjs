@@ -1,7 +1,6 @@
 /**
- * Loaded into a node before its own code (`node --require`): at SIGUSR2 its main
- * thread stands still in the way that STAND_STILL names: for good, but for the
- * last one, which says that it begins, and takes a second of processor time.
+ * Preloaded into a node with `node --require`. On SIGUSR2, blocks the main thread in the way that STAND_STILL names.
+ * All modes block forever except `briefly`, which prints a line and then spins for one second of CPU time.
  */
 const { pbkdf2Sync } = require('node:crypto');
 const { writeSync } = require('node:fs');
@@ -14,7 +13,7 @@ const WAYS = {
     void Promise.resolve().then(turnMicrotasksForEver);
   },
   waiting: () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0),
-  // V8 can interrupt what it does itself, but no other library.
+  // V8 can interrupt JavaScript, but not native library code.
   native: () => pbkdf2Sync('', '', 2 ** 31 - 1, 64, 'sha512'),
   briefly: () => {
     writeSync(1, 'stands still\n');

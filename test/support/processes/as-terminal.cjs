@@ -1,3 +1,3 @@
-/** Loaded into a command before its own code (`node --require`): it takes its pipes for a terminal, and reads keys. */
+/** Preloaded into a command with `node --require`, so that it treats its pipes as a terminal and reads key presses. */
 process.stdin.isTTY = true;
 process.stderr.isTTY = true;

@@ -3,10 +3,10 @@ import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND } from './command-process.js';
 
-/** The built command, as a user has it: to compile it anew for each of a hundred runs takes longer than they do. */
+/** The built CLI, as users run it. Compiling it for each run would take longer than the run itself. */
 export const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));
 
-/** A command that has not ended by then never will, and is not left behind. */
+/** A command that runs longer than this is considered hung and is killed. */
 const HANGING_MS = 120_000;
 
 export interface CliResult {
@@ -21,7 +21,7 @@ export interface CliOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** Starts the command line in a process of its own, with nothing of the user's FLOTILLA_… settings. */
+/** Starts the CLI in a child process, without the user's FLOTILLA_* variables. */
 export function startCli(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
@@ -40,7 +40,7 @@ function environmentWith(env: Readonly<Record<string, string>>): NodeJS.ProcessE
   return { ...inherited, ...NO_EXTRA_CERTIFICATES, ...env };
 }
 
-/** Runs the command line to its end, with something else than pipes for its stdin and stdout. */
+/** Runs the CLI to completion with the given file descriptors for stdin and stdout. */
 export async function runCliWith(
   stdio: [stdin: number | 'ignore', stdout: number | 'ignore', stderr: 'pipe'],
   args: readonly string[],
@@ -52,14 +52,14 @@ export async function runCliWith(
   return { code, stderr: Buffer.concat(stderr).toString() };
 }
 
-/** Runs the command line to its end. */
+/** Runs the CLI to completion. */
 export async function runCli(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const child = startCli(args, options.env);
   const stdout: Buffer[] = [];
   const stderr: Buffer[] = [];
   child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
   child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
-  // A command line that is wrong does not read its input.
+  // Ignore EPIPE, because a command with invalid arguments exits without reading stdin.
   child.stdin.on('error', () => undefined);
   child.stdin.end(options.stdin ?? '');
   const code = await new Promise<number | null>((resolve) => child.on('close', resolve));

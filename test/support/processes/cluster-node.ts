@@ -18,7 +18,7 @@ const SHOWN_LOG_LINES = 25;
 const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url));
 
 /**
- * A server has V8 optimise code early, which takes 40 % of the CPU time of a node that lives for a few seconds. Soak
+ * The server makes V8 optimize code early, which uses 40 % of the CPU time of a node that lives for a few seconds. Soak
  * runs and the fault scripts keep the production setting.
  */
 const OPTIMISE_LATE =
@@ -26,10 +26,10 @@ const OPTIMISE_LATE =
     ? ['--interrupt-budget=1000000']
     : [];
 
-/** A turn of a node's event loop that took long: processor time of its main thread. */
+/** A slow event loop iteration of a node, measured in CPU time of its main thread. */
 interface LongTurn {
   readonly heldMs: number;
-  /** What the garbage collector took besides. */
+  /** Garbage collection time, which `heldMs` excludes. */
   readonly collectorMs: number;
 }
 
@@ -38,16 +38,16 @@ export interface ClusterNodeOptions {
   readonly port: number;
   readonly dataDir: string;
   readonly peers: readonly string[];
-  /** Further arguments. */
+  /** Additional command-line arguments. */
   readonly args: readonly string[];
   readonly logPath: string;
-  /** How it dials the others, where that is not directly. */
+  /** Set if the node connects to its peers through proxies. */
   readonly dialling?: Dialling | undefined;
-  /** The cluster's; none: no security. */
+  /** The cluster keys. Without any, the node runs unsecured. */
   readonly keys?: readonly TestKey[];
 }
 
-/** An event as a node gives it out, in a form that compares. */
+/** An event read from a node, in a form that `deepEqual` can compare. */
 export interface DumpedEvent {
   readonly id: string;
   readonly parentId: string;
@@ -63,27 +63,27 @@ export interface Health {
 
 export type EventClient = RpcClient<typeof proto.EventServiceDefinition>;
 
-/** One node as a process of its own. It does not outlive this one: its IPC channel closes. */
+/** A node in a child process. It exits with the test process, because its IPC channel closes. */
 export class ClusterNode {
   readonly actor: number;
-  /** What the next start is told: a test may change these. */
+  /** Settings for the next start. Tests may change them. */
   port: number;
   peers: readonly string[];
   keys: readonly TestKey[];
   /** The Node.js binary. */
   runtime = process.execPath;
-  /** Arguments of node before the options of the server. */
+  /** The Node.js arguments that precede the server's options. */
   program: readonly string[] = [QUICK_COMMAND];
   environment: Readonly<Record<string, string>> = {};
   /** The `ulimit -n` of the next start. Default: inherited. */
   openFiles: number | undefined;
-  /** How the last process ended; undefined while one runs. */
+  /** How the last process exited, or undefined while it is running. */
   exit: Exit | undefined = { code: null, signal: null };
   readonly logPath: string;
   private readonly options: ClusterNodeOptions;
   private child: ChildProcess | undefined;
   private ended: Promise<Exit> = Promise.resolve({ code: null, signal: null });
-  /** A start compiles and loads what there is: its turns are long, and nobody is served yet. */
+  /** Slow iterations are ignored until the node is ready, because startup compiles code and loads data. */
   private wasReady = false;
   private turns: LongTurn[] = [];
 
@@ -108,7 +108,7 @@ export class ClusterNode {
     return this.child?.pid ?? 0;
   }
 
-  /** The command line, as the readme writes it. */
+  /** The server's command-line arguments, in the form that the README uses. */
   get args(): string[] {
     const { dataDir, actor, args } = this.options;
     return [
@@ -154,7 +154,7 @@ export class ClusterNode {
     });
   }
 
-  /** Stops the process where it is: it keeps its connections, and says nothing. */
+  /** Suspends the process with SIGSTOP. Its connections stay open but silent. */
   pause(): void {
     this.child?.kill('SIGSTOP');
   }
@@ -163,18 +163,18 @@ export class ClusterNode {
     this.child?.kill('SIGCONT');
   }
 
-  /** Sends a signal and waits until the process is gone. */
+  /** Sends a signal and waits for the process to exit. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<Exit> {
     this.child?.kill(signal);
     return await this.ended;
   }
 
-  /** Waits until the process has ended by itself. */
+  /** Waits for the process to exit, without signalling it. */
   async end(): Promise<Exit> {
     return await this.ended;
   }
 
-  /** What an HTTP path answers; undefined where nobody does. */
+  /** Sends a GET request to the HTTP port. Returns undefined if there is no response. */
   async http(path: string): Promise<{ readonly status: number; readonly text: string } | undefined> {
     try {
       const server = `127.0.0.1:${this.port + 1000}`;
@@ -192,7 +192,7 @@ export class ClusterNode {
     }
   }
 
-  /** The Raft groups on its disk. */
+  /** Lists the Raft groups in the node's data directory. */
   storedGroups(): string[] {
     const folder = join(this.options.dataDir, `node-${this.actor}`, 'groups');
     return readdirSync(folder)
@@ -200,14 +200,14 @@ export class ClusterNode {
       .sort((a, b) => Number(a) - Number(b));
   }
 
-  /** What its process holds of the machine's memory, or held at most; where there is no /proc this fails. */
+  /** Returns the process's current or peak resident memory. Requires /proc. */
   residentBytes(which: 'now' | 'peak' = 'now'): number {
     const label = which === 'now' ? 'VmRSS' : 'VmHWM';
     const status = readFileSync(`/proc/${this.pid}/status`, 'utf8');
     return Number(new RegExp(`^${label}:\\s+(\\d+) kB`, 'm').exec(status)?.[1]) * 1024;
   }
 
-  /** The longest turn of its event loop since this was asked last, or since it was ready. */
+  /** Returns the longest event loop iteration since the previous call, or since the node became ready. */
   takeLongestTurnMs(): number {
     const turns = this.turns.splice(0);
     return Math.round(Math.max(0, ...turns.map(({ heldMs }) => heldMs)));
@@ -225,7 +225,7 @@ export class ClusterNode {
     return { status: answer.status, reasons: body.reasons.map(String) };
   }
 
-  /** The node's own row; undefined where it does not answer. */
+  /** Returns the node's own status, or undefined if it does not respond. */
   async status(): Promise<proto.NodeStatus | undefined> {
     try {
       return (await this.getStatus(true)).nodes[0];
@@ -235,7 +235,7 @@ export class ClusterNode {
     }
   }
 
-  /** The whole cluster, as this node sees it. */
+  /** Returns the cluster status as seen by this node. */
   async clusterStatus(): Promise<proto.GetStatusResponse> {
     return await this.getStatus(false);
   }
@@ -249,12 +249,12 @@ export class ClusterNode {
     }
   }
 
-  /** A connection of its own; whoever makes it closes it. */
+  /** Opens a new connection, which the caller must close. */
   connect(): EventClient {
     return new RpcClient(proto.EventServiceDefinition, this.address, { security: channelWith(this.keys) });
   }
 
-  /** All that this very node holds to be committed; or, confirmed, all that is. */
+  /** Reads the events that this node knows to be committed, or all committed events with CONFIRMED consistency. */
   async dump(consistency: proto.Consistency = proto.Consistency.LOCAL): Promise<DumpedEvent[]> {
     const client = this.connect();
     try {
@@ -264,7 +264,7 @@ export class ClusterNode {
     }
   }
 
-  /** The end of its log, for whoever looks into a failure. */
+  /** Returns the last lines of the node's log, for diagnosing a failure. */
   lastLogLines(): string {
     const lines = readFileSync(this.logPath, 'utf8').trimEnd().split('\n');
     const state = this.running ? 'running' : `ended: ${JSON.stringify(this.exit)}`;
@@ -272,7 +272,7 @@ export class ClusterNode {
   }
 }
 
-/** One read to its end. */
+/** Runs a read to completion and returns its events. */
 export async function readThrough(
   client: EventClient,
   request: Partial<proto.ReadRequest> = {},

@@ -14,19 +14,19 @@ import { freePorts } from './free-ports.js';
 import { TestKey } from './secure-cluster.js';
 
 export interface ClusterOptions {
-  /** How many; default 3. */
+  /** The number of nodes. Default: 3. */
   readonly nodes?: number;
-  /** Further arguments of every node. */
+  /** Additional command-line arguments for every node. */
   readonly args?: readonly string[];
-  /** How the node at `from` spells the address of the one at `to`; default 127.0.0.1:PORT. */
+  /** Formats the peer address that node index `from` uses for node index `to`. Default: 127.0.0.1:PORT. */
   readonly spell?: (port: number, from: number, to: number) => string;
-  /** The nodes dial each other through proxies: {@link Cluster.network}. */
+  /** Whether nodes connect to each other through proxies. See {@link Cluster.network}. */
   readonly proxies?: boolean;
-  /** Its nodes have a key: {@link Cluster.key}. */
+  /** Whether the nodes use a cluster key. See {@link Cluster.key}. */
   readonly isSecure?: boolean;
 }
 
-/** Nodes as real processes on loopback, with one data directory for all of them, in a temporary folder. */
+/** A cluster of real processes on loopback that share one temporary data directory. */
 export class Cluster {
   private static readonly open = new Set<Cluster>();
   readonly nodes: readonly ClusterNode[];
@@ -43,7 +43,7 @@ export class Cluster {
     Cluster.open.add(this);
   }
 
-  /** Chooses ports and directories; starts nothing. */
+  /** Allocates ports and directories without starting any node. */
   static async plan(options: ClusterOptions = {}): Promise<Cluster> {
     const { nodes: count = 3, args = [], spell = (port) => `127.0.0.1:${port}` } = options;
     const folder = mkdtempSync(join(tmpdir(), 'flotilla-cluster-'));
@@ -69,27 +69,27 @@ export class Cluster {
     return new Cluster(folder, nodes, proxies);
   }
 
-  /** The node with this actor id: 1 is the first. */
+  /** Returns the node with this actor id. Ids start at 1. */
   node(actor: number): ClusterNode {
     const node = this.nodes[actor - 1];
     assert.ok(node !== undefined, `there is no node ${actor}`);
     return node;
   }
 
-  /** What lies between the nodes, of a cluster that was planned with proxies. */
+  /** The proxies between the nodes. Requires the `proxies` option. */
   get network(): Network {
     assert.ok(this.proxies !== undefined, 'the cluster has no proxies');
     return this.proxies;
   }
 
-  /** The key of a cluster that was planned with one. */
+  /** The cluster key. Requires the `isSecure` option. */
   get key(): TestKey {
     const [key] = this.nodes[0]?.keys ?? [];
     assert.ok(key !== undefined, 'the cluster has no key');
     return key;
   }
 
-  /** Another one, which the nodes may have from their next start on. */
+  /** Generates another key, which nodes can be given for their next start. */
   newKey(name: string): TestKey {
     return new TestKey(this.folder, name);
   }
@@ -98,13 +98,13 @@ export class Cluster {
     return this.nodes.filter(({ running }) => running);
   }
 
-  /** Starts those that do not run, and waits until all are ready. */
+  /** Starts all stopped nodes and waits until every node is ready. */
   async start(): Promise<void> {
     for (const node of this.nodes) if (!node.running) node.start();
     await this.ready();
   }
 
-  /** Waits until every node that runs, or each of `nodes`, serves and knows a leader. */
+  /** Waits until the given nodes, by default all running ones, are serving and know a leader. */
   async ready(nodes: readonly ClusterNode[] = this.running): Promise<void> {
     await Promise.all(
       nodes.map((node) =>
@@ -120,7 +120,7 @@ export class Cluster {
     );
   }
 
-  /** The one that leads, agreed on by all that run: none of them has seen a later term. */
+  /** Waits for a leader in the highest term that any running node has seen, and returns it. */
   async leader(): Promise<ClusterNode> {
     return await until('a leader is agreed on', async () => {
       const rows = await Promise.all(this.running.map(async (node) => ({ node, status: await node.status() })));
@@ -134,7 +134,7 @@ export class Cluster {
     return this.running.filter((node) => node !== leader);
   }
 
-  /** Waits until all nodes that run have committed the same log, and returns what each of them gives out: the same. */
+  /** Waits until all running nodes have committed the same log, asserts that their events match, and returns them. */
   async equalDumps(): Promise<DumpedEvent[]> {
     await until('all nodes have caught up', async () => {
       const rows = await Promise.all(this.running.map((node) => node.status()));
@@ -146,7 +146,7 @@ export class Cluster {
     return first;
   }
 
-  /** A client that knows all nodes; closed with the cluster. */
+  /** Returns a client for all nodes. It is closed with the cluster. */
   client(options: ClientOptions = {}): FlotillaClient {
     const client = new FlotillaClient({ hosts: this.nodes.map(({ address }) => address), ...options });
     this.clients.push(client);
@@ -158,7 +158,7 @@ export class Cluster {
     return await flotilla([...args, '-p', String(node.port)], options);
   }
 
-  /** No node has let work for anybody hold its event loop since it was ready, or since this was asked last. */
+  /** Asserts that no node has blocked its event loop since it became ready or since the previous call. */
   requireMovingLoops(): void {
     for (const node of this.nodes) {
       const turnMs = node.takeLongestTurnMs();
@@ -173,10 +173,10 @@ export class Cluster {
       .join('\n\n');
   }
 
-  /** Ends everything, at once, and leaves nothing behind. */
+  /** Kills all nodes, closes clients and proxies, and deletes the data. */
   async close(): Promise<void> {
     Cluster.open.delete(this);
-    // Those of a test that runs beside this one must go on.
+    // Do not kill the commands of a concurrent test.
     if (Cluster.open.size === 0) await killCommands();
     await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
     await Promise.all(this.clients.map((client) => client.close()));
@@ -190,7 +190,7 @@ export const TURN_MAX_MS = scaled(450, 150);
 
 type Body = (cluster: Cluster, context: TestContext) => Promise<void>;
 
-/** A test with a cluster of its own, not yet started; where it fails, the nodes' logs are shown. */
+/** Wraps a test body and passes it a new cluster that is not started yet. Prints the node logs on failure. */
 export function withCluster(options: ClusterOptions, body: Body): (context: TestContext) => Promise<void> {
   return async (context) => {
     const cluster = await Cluster.plan(options);
@@ -206,7 +206,7 @@ export function withCluster(options: ClusterOptions, body: Body): (context: Test
   };
 }
 
-/** The same with a cluster that is ready. */
+/** Like {@link withCluster}, but starts the cluster and waits until it is ready. */
 export function withReadyCluster(options: ClusterOptions, body: Body): (context: TestContext) => Promise<void> {
   return withCluster(options, async (cluster, context) => {
     await cluster.start();

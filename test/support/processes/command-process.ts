@@ -10,7 +10,7 @@ export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
 const packageJson = v.object({ bin: v.object({ flotilla: v.string() }) });
 
-/** The built command that package.json names: what users run. `npm test` builds it first. */
+/** The built executable that package.json exposes to users. `npm test` builds it first. */
 export const COMMAND = join(
   ROOT,
   v.parse(packageJson, JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).bin.flotilla,
@@ -21,7 +21,6 @@ export const QUICK_COMMAND = process.env['COMMAND_BUNDLE']
   ? join(ROOT, 'test/support/processes/bundled-command.cjs')
   : COMMAND;
 
-/** How a process ended. */
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -37,13 +36,12 @@ export interface CommandOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   readonly uid?: number;
-  /** Where it still runs then it is killed, and the test fails. */
+  /** After this time the process is killed and the test fails. */
   readonly timeoutMs?: number;
 }
 
 /**
- * The environment without what belongs to the user's own cluster, and without
- * what tells a node that npm has started it.
+ * Returns the environment without the user's cluster settings or the variables that mark a process as started by npm.
  */
 export function plainEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(
@@ -57,13 +55,13 @@ export const NO_EXTRA_CERTIFICATES = { NODE_EXTRA_CA_CERTS: '' };
 
 const living = new Set<CommandProcess>();
 
-/** Ends what a failed test left running, so that the run can end. */
+/** Kills any commands that a failed test left running, so that the test process can exit. */
 export async function killCommands(): Promise<void> {
   for (const command of living) command.kill('SIGKILL');
   await Promise.all([...living].map((command) => command.ended));
 }
 
-/** A program under way, with what it has said so far. */
+/** A child process and its output so far. */
 export class CommandProcess {
   stdout = '';
   stderr = '';
@@ -86,7 +84,7 @@ export class CommandProcess {
       this.stderr += text;
     });
     living.add(this);
-    // A command line that is wrong does not read its input.
+    // Ignore EPIPE, because a command with invalid arguments exits without reading stdin.
     this.child.stdin?.on('error', () => undefined);
     this.ended = new Promise((resolve) => {
       const end = (exit: Exit): void => {
@@ -118,7 +116,7 @@ export class CommandProcess {
     this.child.kill(signal);
   }
 
-  /** Waits until stdout holds `pattern`, or is what it says from its begin to its end. */
+  /** Waits until stdout matches the regular expression, or equals the string exactly. */
   async says(pattern: RegExp | string): Promise<void> {
     const said = (): boolean => (typeof pattern === 'string' ? this.stdout === pattern : pattern.test(this.stdout));
     const state = (): string => `${JSON.stringify(this.exit)}\n${this.stdout}\n${this.stderr}`;
@@ -146,7 +144,7 @@ export function startFlotilla(args: readonly string[], options: CommandOptions =
   });
 }
 
-/** Runs the command line to its end. */
+/** Runs the CLI to completion. */
 export async function flotilla(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const command = startFlotilla(args, options);
   command.endInput(options.input);

@@ -1,4 +1,4 @@
-/** Settings as a server would have them. */
+/** Helpers that resolve a configuration as the server does. */
 import assert from 'node:assert/strict';
 import { type ConfigInput, resolveConfig, type ServerConfig } from '../../../src/node/config/index.js';
 
@@ -24,7 +24,7 @@ function attempt({ flags = {}, env = {}, readFile, file }: Given) {
   });
 }
 
-/** One problem, which contains each of the words. */
+/** Asserts that the configuration has exactly one problem and that its message contains all `words`. */
 export async function refused(given: Given, ...words: string[]): Promise<void> {
   const found = await problems(given);
   assert.equal(found.length, 1, JSON.stringify(found));

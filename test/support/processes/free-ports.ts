@@ -1,30 +1,29 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
-/**
- * Below the range that systems hand out to outgoing connections: a port there
- * would be taken by somebody else's connection while its node is down.
- */
+/** The range lies below the ephemeral ports, which an outgoing connection could take while the node is down. */
 const FIRST = 12_000;
 const LAST = 30_000;
-/** A node's HTTP port is this much above its port where nothing else is said. */
+/** The default offset of a node's HTTP port from its gRPC port. */
 const HTTP_OFFSET = 1000;
 
 /**
- * A node that is down has its port no more, and another test could take it. So each process has a slice of its own: of
- * the first half of some two thousand ports, since the second half is for HTTP. It is a slice's first port that says by
- * whom it is taken: by the process that listens there.
+ * A stopped node releases its port, and another test could take it. Each process therefore reserves a slice of ports by
+ * listening on the slice's first port. Slices come from the first half of each block of 2,000 ports, because the second
+ * half is for HTTP.
  */
 const SLICE = 100;
 const SLICES_PER_BLOCK = HTTP_OFFSET / SLICE;
 const SLICES = SLICES_PER_BLOCK * Math.floor((LAST - FIRST) / (2 * HTTP_OFFSET));
-/** Another one where it is used up. */
+/** This process's current slice. It is replaced when it runs out of ports. */
 let own = takeSlice();
 
 const TRIES = 500;
 const given = new Set<number>();
 
-/** A free port of loopback, with a free default HTTP port. No other test gets it, even while nothing listens there. */
+/**
+ * Returns a free loopback port whose default HTTP port is also free. No other test gets it, even while it is unused.
+ */
 export function freePort(): Promise<number> {
   return freeNeighbours(1);
 }
@@ -35,7 +34,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** The same for so many neighbours; returns the first of them. */
+/** Like {@link freePort}, but reserves `count` consecutive ports and returns the first. */
 export async function freeNeighbours(count: number): Promise<number> {
   for (let tries = 1; ; tries++) {
     if (tries % TRIES === 0) own = takeSlice();
@@ -58,7 +57,7 @@ async function takeSlice(): Promise<number> {
       await once(server, 'listening');
       return first;
     } catch {
-      // Another process has it.
+      // Another process has reserved this slice.
     }
   }
   throw new Error('all ports for tests are taken');

@@ -1,7 +1,7 @@
 /**
- * Loaded into every node of a test before its own code (`node --require`): tells the test by the IPC channel of each
- * turn of the event loop in which the main thread was at work for long. Counted is its processor time: a busy machine
- * makes no turn longer. The garbage collector's is told apart.
+ * Preloaded into every test node with `node --require`. Reports slow event loop iterations to the test over IPC. It
+ * measures the main thread's CPU time, so a busy machine does not inflate the result. Garbage collection time is
+ * reported separately.
  */
 const { openSync, readSync } = require('node:fs');
 const { PerformanceObserver } = require('node:perf_hooks');
@@ -10,7 +10,7 @@ const { isMainThread } = require('node:worker_threads');
 const LOOK_MS = 25;
 const LONG_MS = 15;
 
-/** What the system counts for the main thread alone; where it does not, what it counts for the process. */
+/** Returns a function that reads the main thread's CPU time in ms, or the whole process's if that is unavailable. */
 function processorTime() {
   let file;
   try {
@@ -30,7 +30,7 @@ function watch() {
   new PerformanceObserver((list) => collections.push(...list.getEntries())).observe({ entryTypes: ['gc'] });
   setInterval(() => {
     const [nowMs, now] = [performance.now(), processorMs()];
-    // Until the timer was due other turns may have been at work.
+    // Subtract the timer interval, during which other iterations may have used the CPU.
     const heldMs = now - before - LOOK_MS;
     const began = lookedMs;
     [lookedMs, before] = [nowMs, now];
@@ -38,7 +38,7 @@ function watch() {
       collections = [];
       return;
     }
-    // The collections of this turn are told after it.
+    // The GC entries for this iteration are only delivered after it.
     setTimeout(() => {
       const within = collections.filter(({ startTime }) => startTime >= began && startTime < nowMs);
       const collectorMs = within.reduce((sum, { duration }) => sum + duration, 0);

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { type ChannelSecurity, channelSecurity, type Identity, NODE_NAME } from '../../../src/rpc/index.js';
 import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
 
-/** The key of a cluster under test, in a file, and what its holder shows. */
+/** A cluster key in a file, with its CA certificate and a TLS identity signed by it. */
 export class TestKey {
   readonly path: string;
-  /** PEM. */
+  /** The CA certificate in PEM format. */
   readonly ca: string;
   readonly identity: Identity;
 
@@ -21,7 +21,7 @@ export class TestKey {
   }
 }
 
-/** To nodes with these keys, as who has the first of them; undefined where they have none. */
+/** Returns channel security that trusts all `keys` and authenticates with the first, or undefined if there are none. */
 export function channelWith(keys: readonly TestKey[]): ChannelSecurity | undefined {
   const [first] = keys;
   return first && channelSecurity({ authorities: keys.map(({ ca }) => ca), identity: first.identity });
@@ -32,7 +32,7 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-/** GET over TLS, or what `asked` says. Rejects where none of the authorities vouches that the server has this name. */
+/** Sends an HTTPS request, by default a GET. Rejects unless `ca` validates the server certificate for `servername`. */
 export function getOverTls(
   url: string,
   ca: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * A server process whose node is a stand-in: `serve-fixture.ts BEHAVIOUR [LOG FILE]`.
- * Each step of the stand-in is a line of its log.
+ * Runs the server process with a stub node that logs each of its steps.
+ * Usage: `serve-fixture.ts BEHAVIOUR [LOG FILE]`
  */
 import { runServer, type StartNode } from '../../../cli/server/serve.js';
 import { actorId, FlotillaError } from '../../../src/base/index.js';
@@ -11,7 +11,7 @@ const [behaviour = '', logFile] = process.argv.slice(2);
 const start: StartNode = async (_config, logging) => {
   const log = logging.logger('node');
   log.info({}, 'start');
-  // A listening socket and the like keep a node's process alive.
+  // Keep the process alive, as a real node's listening socket would.
   setInterval(() => undefined, 1000);
   if (behaviour === 'never starts') return new Promise(() => undefined);
   if (behaviour === 'cannot start')

@@ -2,9 +2,8 @@ import { runServer } from '../../../dist/cli/server/serve.js';
 import { resolveConfig, startNode } from '../../../dist/src/node/index.js';
 
 /*
- * A node that speaks no version above the one that is named first, as a program
- * older or newer than this one would; the further arguments are those of `flotilla`, as ClusterNode
- * writes them. It is the built server, as for all other nodes of test/cluster.
+ * Runs the built server with its highest supported protocol version set to the first argument, to simulate an older or
+ * newer release. The remaining arguments are the `flotilla` options that ClusterNode passes.
  */
 const [highest, ...args] = process.argv.slice(2);
 const NAMES = { '-d': 'data-dir', '-p': 'port', '--actor-id': 'actor-id' };

@@ -1,6 +1,6 @@
 /**
- * Usage: young-generation-fixture.ts bounded|unbounded: prints how large V8's young generation became, in bytes, in a
- * process with much to copy.
+ * Prints the peak size of V8's young generation in bytes, under a workload with many surviving objects.
+ * Usage: `young-generation-fixture.ts bounded|unbounded`
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { getHeapSpaceStatistics } from 'node:v8';
